@@ -11,8 +11,11 @@ import (
 	"chancery.example/chancery.git/services/quota/fairqueue"
 )
 
+// This file keeps a tenant that floods a coordinator, for example with commits, from delaying the other tenants.
+//
 // A shard's log has one order, and a reply waits for all records before it. So a tenant's backlog must wait before its commands are
-// decided. The shards whose logs one node leads share that node's link and disks, and therefore one queue.
+// decided. A command that writes first takes a turn in a fairqueue.Queue, which lets each tenant have only so many bytes in flight, its
+// window. The shards whose logs one node leads share that node's link and disks, and therefore one queue.
 
 // commitRunBytes is how much of a connection's pipelined commits takes one turn.
 const commitRunBytes = 16 << 10
@@ -48,7 +51,8 @@ func transactionWrite(shard int32, command txn.Command) write {
 	return w
 }
 
-// queueFor returns nil if a write takes no turn.
+// queueFor returns the queue of the node that leads a write's log, and the request for a turn in it. The queue is nil if the write takes
+// no turn.
 func (s *Server) queueFor(w write) (*fairqueue.Queue, fairqueue.Request) {
 	request := fairqueue.Request{Tenant: tenant.PrefixOf(w.id), Bytes: int64(w.bytes)}
 	image := s.image.Load()

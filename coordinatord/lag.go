@@ -25,6 +25,9 @@ import (
 	"chancery.example/chancery.git/services/rpc/sharestateclient"
 )
 
+// This file measures how far this coordinator's groups are behind, for the lag report and for the metrics. It collects their offsets from
+// the shards, and package lag then asks the partitions' leaders what lies beyond those.
+
 const (
 	lagTimeout = reportrpc.Timeout - time.Second
 	// lagMetricsAge is how long scrapes reuse a measurement.
@@ -55,6 +58,8 @@ func (s *Server) lag(ctx context.Context, q report.LagQuery) report.Result[repor
 	return out
 }
 
+// positions asks this instance's shards for the offsets of the groups that a query selects. complete is false if a shard has not
+// answered.
 func (s *Server) positions(ctx context.Context, image metadata.Reader, q report.LagQuery) (groups []group.Positions, complete bool) {
 	topic := image.TopicByName(internaltopic.ConsumerOffsets)
 	if topic == nil {

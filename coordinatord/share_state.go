@@ -23,6 +23,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/sharestate"
 )
 
+// This file runs the share coordinator: the shards of __share_group_state, which store how far each share group is in each partition.
+// Package sharestore has their rules.
+
 type shareStateShards = shards.Set[sharestore.Command, *sharestore.Record, sharestore.Reply]
 
 func (s *Server) newShareStateShards() *shareStateShards {
@@ -99,6 +102,8 @@ func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.
 	return &commonv1.EnvelopeReply{Body: api.AppendResponse(nil, resp)}, nil
 }
 
+// doShareState executes one command for each entry: on the given shard, or with -1 on the shard that each entry's group and partition
+// hash to.
 func (s *Server) doShareState(ctx context.Context, shard int32, op kmsg.Key, group string, entries []sharestate.Entry) ([]sharestore.Reply, []error) {
 	requests := make([]sharestore.Request, len(entries))
 	commands := make([]sharestore.Command, len(entries))
@@ -118,8 +123,9 @@ func (s *Server) doShareState(ctx context.Context, shard int32, op kmsg.Key, gro
 	return s.shareStates.DoAcross(ctx, numbers, commands)
 }
 
-// forgetAtLeaders makes a reset or deletion take effect before it is answered. Entries whose leader cannot be reached fail with a
-// retriable error; a leader that is elected later loads the new state anyway.
+// forgetAtLeaders makes a reset or deletion take effect before it is answered. A partition's leader serves share consumers from its own
+// copy of the state, so it is told to drop that. Entries whose leader cannot be reached fail with a retriable error; a leader that is
+// elected later loads the new state anyway.
 func (s *Server) forgetAtLeaders(ctx context.Context, group string, entries []*sharestate.Entry) {
 	image := s.image.Load()
 	byLeader := map[int32][]*sharestate.Entry{}

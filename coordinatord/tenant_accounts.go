@@ -7,6 +7,10 @@ import (
 	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
+// This file connects the machines of a coordinator's shards to the tenants' limits. What a tenant keeps in a shard, such as offsets and
+// transactional ids, counts twice: towards a limit of its own, and as stored bytes towards max.local.bytes, because it takes room in an
+// internal topic.
+
 // leastInternalBytes is what a tenant may keep in internal topics however low its max.local.bytes is, so that it can consume.
 const leastInternalBytes = 1 << 20
 
@@ -34,7 +38,8 @@ func (s *Server) newShardAccounts(spec shards.Spec, done func() <-chan struct{})
 	return a
 }
 
-// Add also counts the tenant's part of the shard's log as stored bytes.
+// Add counts n more of a limit for a tenant, and the bytes that this takes in the shard's log. The first call arranges for everything to
+// be taken back when the shard stops.
 func (a *shardAccounts) Add(p tenant.Prefix, l tenant.Limit, n int64) {
 	if a.held == nil {
 		a.held = map[tenant.Prefix]*tenant.Amounts{}
@@ -55,6 +60,7 @@ func (a *shardAccounts) Add(p tenant.Prefix, l tenant.Limit, n int64) {
 	}
 }
 
+// reset takes back all that the shard has added.
 func (a *shardAccounts) reset() {
 	for p, held := range a.held {
 		for l, n := range new(*held).Positive() {
@@ -63,8 +69,9 @@ func (a *shardAccounts) reset() {
 	}
 }
 
-// Check also keeps the tenant's part of the internal topics to half of its max.local.bytes. Deleting records does not free that
-// part, so it must never be what fills the tenant. For the same reason records do not keep a group from joining or committing.
+// Check fails if n more would exceed a tenant's limit. It also keeps the tenant's part of the internal topics to half of its
+// max.local.bytes. Deleting records does not free that part, so it must never be what fills the tenant. The tenant's records do not count
+// here, so full topics do not keep a group from joining or committing.
 func (a *shardAccounts) Check(p tenant.Prefix, l tenant.Limit, n int64) error {
 	tally := a.meter.Of(p)
 	if err := tally.Check(l, n); err != nil {
@@ -86,7 +93,8 @@ func (a *shardAccounts) Check(p tenant.Prefix, l tenant.Limit, n int64) error {
 		bytes, tenant.LocalBytes.Key(), limit)
 }
 
-// CheckMarkers refuses at twice max.producer.ids only: most transactions are by producers that their partitions know already.
+// CheckMarkers fails if a tenant may not add a partition to a transaction, which would then get a marker. It refuses at max.local.bytes,
+// but only at twice max.producer.ids: most transactions are by producers that their partitions know already.
 func (a *shardAccounts) CheckMarkers(p tenant.Prefix) error {
 	tally := a.meter.Of(p)
 	if tally.Used(tenant.ProducerIDs)/2 >= tally.Limit(tenant.ProducerIDs) {

@@ -9,8 +9,11 @@ import (
 	"chancery.example/chancery.git/services/quota/tenantusage"
 )
 
-// tenantGroups counts the groups of tenants for max.groups. A group counts once while its shard, or any request that may create
-// it, holds a reference.
+// tenantGroups counts the groups of tenants for max.groups. The check may have to wait for the controller, which a shard's loop must not
+// do. So a request that may create a group is admitted before it reaches the shard.
+//
+// A group counts once while anything holds a reference to it: its shard, which announces each group that it has loaded or created, or a
+// request that may create it. The request's reference lasts until the shard has answered, so the count has no gap.
 type tenantGroups struct {
 	meter *tenantusage.Meter
 
@@ -41,7 +44,8 @@ func (g *tenantGroups) release(id string) {
 	}
 }
 
-// admit is retain within the tenant's limit. loaded must fail while the group's shard may still have groups to announce.
+// admit takes a reference like retain, but fails if the group is new and the tenant has no room for it. loaded must fail while the
+// group's shard is loading, because the group may then exist without having been announced.
 func (g *tenantGroups) admit(ctx context.Context, id string, loaded func() error) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -63,6 +67,8 @@ func (g *tenantGroups) admit(ctx context.Context, id string, loaded func() error
 	g.mu.Lock()
 	close(g.admitting[id])
 	delete(g.admitting, id)
+	// The shard may have announced the group while the lock was released. The group exists then, so a refusal does not matter, and a
+	// successful Acquire has counted it a second time.
 	switch announced := g.references[id] > 0; {
 	case err != nil && !announced:
 		return err
@@ -123,6 +129,7 @@ func (s *Server) admitGroup(ctx context.Context, number int32, command group.Com
 		return func() {}, nil // The tenant's source has admitted it.
 	}
 	err := s.tenantGroups.admit(ctx, id, func() error {
+		// This empty command only finds out whether the shard has been loaded.
 		_, err := s.groups.Do(ctx, number, &group.DescribeGroups{})
 		return err
 	})

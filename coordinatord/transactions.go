@@ -70,12 +70,14 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	return host.shard
 }
 
-// transactionHost does what the transactions of one shard want done.
+// transactionHost does the IO that a shard's pure machine asks for: it sends the markers that end transactions, and aborts those that
+// have timed out. The outcomes go back to the shard as commands.
 type transactionHost struct {
 	server *Server
 	epoch  int32
 	shard  *transactionShard
-	// life counts the machines that the shard has had.
+	// life counts the machines that the shard has had. Each reload makes a new one, and the markers of the former are then no longer
+	// wanted.
 	life atomic.Int64
 }
 
@@ -156,7 +158,8 @@ func (h *transactionHost) abandon(c *txn.Abandon) {
 	}
 }
 
-// HoldMarkers is part of the Coordinator service.
+// HoldMarkers is part of the Coordinator service. It keeps back the markers of commits while a recovery point is cut, or with a timeout
+// of 0 lets them go again. The response has the epochs of the shards that the hold covers.
 func (g service) HoldMarkers(ctx context.Context, req *coordinatorv1.HoldMarkersRequest) (*coordinatorv1.HoldMarkersResponse, error) {
 	resp := &coordinatorv1.HoldMarkersResponse{ShardEpochs: map[int32]int32{}}
 	if req.GetTimeoutMs() == 0 {

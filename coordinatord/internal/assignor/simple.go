@@ -73,12 +73,14 @@ type sharedTopic struct {
 // sharing is how many members get each partition: the fewest that leave no member idle.
 func (p *pool) sharing() int { return (len(p.members) + p.partitions - 1) / p.partitions }
 
-// setQuotas decides how many partitions of each topic each member gets.
+// setQuotas decides how many partitions of each topic each member gets. A topic's partitions, counted once for each member that shares
+// them, are divided evenly. Those that remain are extras: with 7 partitions and 3 members, the quota is 2 and one member gets an extra.
 func (p *pool) setQuotas() {
 	// extras lists for each member the topics of which it gets one more, and left counts those that nobody gets yet.
 	extras := make([][]*sharedTopic, len(p.members))
 	left := make([]int, len(p.topics))
 	var takers []int
+	// deal gives the remaining extras of topic i to eligible members, first to those that have the fewest.
 	deal := func(i int, eligible func(m int) bool) {
 		if left[i] == 0 {
 			return

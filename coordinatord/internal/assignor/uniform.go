@@ -114,6 +114,7 @@ func (u *uniform) fillHomogeneous() {
 			extra--
 		}
 	}
+	// Members keep their partitions up to their quotas. Afterwards quotas has what each still lacks.
 	for _, id := range u.topics {
 		kept := make([]int, members)
 		for p, i := range u.owners[id] {
@@ -159,6 +160,7 @@ func (u *uniform) fillHeterogeneous() {
 		}
 	}
 	topics = slices.DeleteFunc(topics, func(id uuid.UUID) bool { return len(u.subscribers[id]) < 2 })
+	// last is the topic in which a partition last moved. Once the loop comes round to it without another move, nothing can improve.
 	last := -1
 	for range maxBalanceRounds {
 		for at, id := range topics {
@@ -232,7 +234,8 @@ func (u *uniform) balancer(topic uuid.UUID) *balancer {
 	}
 }
 
-// least is the member that gets the next partition.
+// least returns the member that gets the next partition. It goes through the members of the lowest level, which is a number of
+// partitions. Each then has one more, so they join the members of the next level.
 func (b *balancer) least() int {
 	if b.nextLow >= b.lowEnd {
 		b.low++
@@ -269,6 +272,7 @@ func (b *balancer) most(hasOne func(i int) bool) int {
 		if hasOne(i) {
 			return i
 		}
+		// The member has nothing of this topic left, so it moves behind highEnd.
 		b.order[b.nextHigh+1], b.order[b.highEnd-1] = b.order[b.highEnd-1], b.order[b.nextHigh+1]
 		b.highEnd--
 	}

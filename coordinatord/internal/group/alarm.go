@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// A group machine has no clock or timer of its own. It keeps its timeouts, such as the members' sessions, as alarms in one heap. It tells
+// the runtime when the first is due, and fires them in Tick.
+
 // alarm is something that is due at a time. It belongs to one queue.
 type alarm struct {
 	fire func(now time.Time, out *Effects)

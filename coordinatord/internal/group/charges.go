@@ -6,6 +6,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file counts what groups hold towards their tenants' limits: members, bytes and share-partitions. Code that changes a group only
+// marks it with touch. At the end of the machine's call, settleCharges measures each marked group again, and gives the tenant's account
+// the difference. To weigh something is to estimate its bytes. limits.go refuses what would exceed a limit.
+
 // protocolOverheadBytes is what a classic member's protocol takes apart from its name and metadata.
 const protocolOverheadBytes = 64
 
@@ -35,6 +39,7 @@ func (m *Machine) settleCharges() {
 	}
 }
 
+// chargeOf measures a group, which may be nil. A *Group is a classic one.
 func chargeOf(group anyGroup) (c charge) {
 	switch g := group.(type) {
 	case *Group:

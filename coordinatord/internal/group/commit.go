@@ -20,6 +20,8 @@ const (
 // commitGroupNotFound is the first version of OffsetCommit that returns GROUP_ID_NOT_FOUND instead of ILLEGAL_GENERATION.
 const commitGroupNotFound = 9
 
+// commitOffsets checks who commits, and writes the offsets. Around the end of a mirror, a commit can be accepted although it is no
+// member's; see checkMirroredCommit.
 func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) CommitReply {
 	if m.isFenced(c.Group) {
 		return CommitReply{Code: errcode.CoordinatorLoadInProgress}
@@ -146,6 +148,8 @@ func (m *Machine) metadataTooLarge(s string) bool {
 	return units > m.config.OffsetMetadataMaxBytes
 }
 
+// fetchOffsets answers with the durable offsets at once. With RequireStable it reads the newest ones instead, and the answer waits until
+// they are durable.
 func (m *Machine) fetchOffsets(t Ticket, c *FetchOffsets, out *Effects) {
 	if m.holdsFetch(c) {
 		out.AnswerNow(t, FetchReply{Code: errcode.CoordinatorLoadInProgress})
@@ -197,6 +201,7 @@ func (m *Machine) fetched(c *FetchOffsets, p PartitionToFetch, v *offsets.Value)
 	return f
 }
 
+// deleteOffsets deletes a group's offsets in the topics to which no member subscribes, also those in open transactions.
 func (m *Machine) deleteOffsets(c *DeleteOffsets, out *Effects) CommitReply {
 	g := m.find(c.Group)
 	if g == nil || isShareGroup(g) {

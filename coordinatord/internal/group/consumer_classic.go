@@ -30,6 +30,8 @@ func (m *Machine) joinConsumer(now time.Time, t Ticket, g *consumerGroup, c *Joi
 	out.Answer(t, resp)
 }
 
+// classicStep admits the member that sends a JoinGroup, and moves it one step towards its target assignment. Unlike in a classic group,
+// the request does not wait for the other members.
 func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *Effects) (*kmsg.JoinGroupResponse, error) {
 	req := join.Request
 	if policy := m.config.Consumer; !policy.Upgrade && !policy.Downgrade {

@@ -10,6 +10,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
+// This file keeps track of the topics that match the regular expressions to which the members of a consumer group subscribe. Matching all
+// topics is too slow for the shard's loop. So a heartbeat only starts it in the background, and the result comes back as the command
+// regexResolved. storeResolved writes it to the log, and bumps the group epoch if the topics have changed.
+
 // regexRefreshMinInterval is the shortest time between two matches of a group's regular expressions.
 const regexRefreshMinInterval = 10 * time.Second
 
@@ -42,7 +46,7 @@ func (g *consumerGroup) updateRegex(c *change, before, after string, invalid err
 	switch {
 	case before == after:
 		result = regexSame
-	case after != "" && g.Counts.Regexes[after] == 1:
+	case after != "" && g.Counts.Regexes[after] == 1: // No other member has this expression.
 		if invalid != nil {
 			return result, invalid
 		}
@@ -62,6 +66,7 @@ func (g *consumerGroup) updateRegex(c *change, before, after string, invalid err
 // regexDue reports whether the group's expressions should be matched: some never were, topics or rights have changed, or the
 // refresh interval has passed.
 func (g *consumerGroup) regexDue(c *change, force bool) bool {
+	// The expressions are matched together, so any one of them stands for all.
 	for _, known := range g.Resolved {
 		age := sinceStored(c.now, known.TimestampMs)
 		if age <= regexRefreshMinInterval {

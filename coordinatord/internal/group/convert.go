@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// This file changes a running group's protocol, so that an application can move to the consumer protocol (KIP-848) one member at a time.
+// An upgrade turns a classic group, the type *Group, into a consumer group when the first member of the new protocol joins. The other
+// members go on with the classic protocol; see consumer_classic.go. A downgrade turns it back when only such members are left.
+
 var errCustomAssignor = errors.New("an unsupported custom assignor is in use. Please refer to the documentation or switch to a default " +
 	"assignor before re-attempting the upgrade")
 
@@ -175,6 +179,7 @@ func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason s
 		mem.assignment = writeAssignment(m.image, g.ID, g.Target[mem.id], mem.metadata(chosen))
 	}
 	c.write(g.Tombstones()...)
+	// UNKNOWN_SERVER_ERROR is how the log refuses records that are too large.
 	c.records[len(c.records)-1].settled = func(now time.Time, code errcode.Code, out *Effects) {
 		if code == errcode.UnknownServerError {
 			m.stayConsumerGroup(now, g, leaving, out)

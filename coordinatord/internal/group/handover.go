@@ -10,8 +10,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// This file moves the running members of a source's group here after a promotion. A client that is told that it is unknown drops
-// its partitions without a commit. So each is first asked to give them up, and none is assigned until all have had time for that.
+// This file takes over consumers that are still running when their cluster changes. A promotion turns a mirror into an ordinary topic
+// (see mirrors.go), and the consumers of the source cluster then arrive here with member ids that this coordinator has never given out.
+//
+// A client that is told that it is unknown drops its partitions without a commit, and the next owner would read records again. So each
+// such member is first asked to give its partitions up, which makes it commit. No partition is assigned until all have had time for that.
 
 const (
 	// cutoverGrace is how long after a promotion the members of the source's group can commit here before they rejoin.
@@ -22,7 +25,8 @@ const (
 	handoverHeartbeat = time.Second
 )
 
-// sincePromotion is at most cutoverGrace, which it also is for a topic that was not promoted or whose link does not follow the group.
+// sincePromotion returns the time since a topic was promoted, but at most cutoverGrace. It also returns cutoverGrace for a topic that was
+// not promoted, or whose link does not copy the group's offsets.
 func (m *Machine) sincePromotion(now time.Time, group string, state *mirror.Topic) time.Duration {
 	if state == nil || state.State != mirror.Promoted || !m.follows(m.image.Mirrors().Link(state.Link), group) {
 		return cutoverGrace
@@ -30,7 +34,7 @@ func (m *Machine) sincePromotion(now time.Time, group string, state *mirror.Topi
 	return min(sinceStored(now, state.SinceMs), cutoverGrace)
 }
 
-// sinceLastPromotion looks at the topics in which a group has offsets.
+// sinceLastPromotion returns the least sincePromotion of the topics in which a group has offsets.
 func (m *Machine) sinceLastPromotion(now time.Time, group string) time.Duration {
 	since := cutoverGrace
 	for key := range m.offsets.AllNewest(group) {
@@ -39,7 +43,8 @@ func (m *Machine) sinceLastPromotion(now time.Time, group string) time.Duration 
 	return since
 }
 
-// mayBeOfSource reports whether a member is unknown to a group in which nobody has partitions yet.
+// mayBeOfSource reports whether a member may have come from the source's group: it is unknown here, and the group here is empty or still
+// in its first rebalance.
 func (m *Machine) mayBeOfSource(group, member string) bool {
 	if g, ok := m.find(group).(*Group); ok && g.state == preparingRebalance && g.previous == empty {
 		return m.image.Mirrors() != nil && g.members[member] == nil
@@ -53,6 +58,8 @@ func (m *Machine) memberMustWait(group string, i interest) bool {
 	return m.mustWait(group, i)
 }
 
+// noteArrival remembers that a running member of the source's group has turned up, so that the group's first assignment waits for the
+// others.
 func (m *Machine) noteArrival(group string) {
 	if s := m.groups[group]; s != nil {
 		s.arriving = true

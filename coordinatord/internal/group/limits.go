@@ -11,6 +11,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
+// This file refuses the members, assignments and offsets for which a group's tenant has no room; charges.go counts what it has.
+
 // A tenant at a limit must be able to go on with what it has, and that varies in size: a member's metadata with every rebalance, an
 // offset's with every commit. So what exists may always grow to an ordinary size. The limits on counts bound that.
 const (
@@ -48,7 +50,7 @@ func (m *Machine) checkJoin(now time.Time, g *Group, c *Join, protocols []protoc
 	case g.pendingJoin[req.MemberID] == nil:
 		return nil // It is refused as unknown.
 	}
-	// A member's id begins with its client id or its instance id.
+	// The client id and the instance id count twice, because the member's id will begin with one of them.
 	bytes += 2*identityBytes("", c.ClientID, req.InstanceID) + int64(len(req.ProtocolType))
 	if m.find(g.id) == nil {
 		bytes += int64(len(g.id))

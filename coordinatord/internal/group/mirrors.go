@@ -17,8 +17,17 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// This file has what groups do when a mirror ends. They are decided here, with the membership, so that no member can join between
-// the check and the mirroring service's commit.
+// This file has what groups do when a mirror ends. A mirror is a read-only copy of a topic of another cluster, the source. The link to
+// that cluster may also follow a group: while the group has no members here, the mirroring service commits the source's offsets for it.
+// Such a command is marked as Mirrored.
+//
+// A promotion makes the mirror an ordinary topic, in the states Promoting, Sealed and Promoted. Meanwhile the consumers move here, which
+// is the cutover. A consumer that joined before the group's last offsets had come would start from stale ones, and its membership would
+// keep them from coming. So joins, fetches and commits are held: they get a retriable error until the promotion has ended. That is decided
+// here, with the membership, so that no member can join between the check and the mirroring service's commit.
+//
+// Two other states also restrict commits. A fenced topic is being taken over by another cluster, which needs its offsets to stand still.
+// A cut drops a partition's records from some offset on, because they differ from the source's, and no offset may stay beyond it.
 
 // linkMatcher is the compiled Groups of one version of a link.
 type linkMatcher struct {
@@ -57,8 +66,9 @@ func (m *Machine) mirrorOf(group, topic string) *mirror.Topic {
 	return nil
 }
 
-// mirrorByID returns the state of a topic as a group sees it. Its offsets in a shared topic change clusters with its own tenant, and
-// not with the owner. Only a cut and a seal concern all readers, whose offsets are then checked against the log.
+// mirrorByID returns the state of a topic as a group sees it. A topic that another tenant shares with the group's is special: the group's
+// offsets in it move to another cluster with the group's own tenant, and not with the topic. So the group sees its tenant's state in
+// place of the topic's. Only the topic's cuts and its state Sealed concern all readers, whose offsets are then checked against the log.
 func (m *Machine) mirrorByID(group string, id uuid.UUID) *mirror.Topic {
 	state := m.image.Mirrors().Topic(id)
 	reader := tenant.PrefixOf(group)
@@ -74,7 +84,7 @@ func (m *Machine) mirrorByID(group string, id uuid.UUID) *mirror.Topic {
 	return seen
 }
 
-// isCopied reports whether a group's tenant follows a source, which has admitted its groups.
+// isCopied reports whether a group's whole tenant is copied from another cluster. That cluster has checked the tenant's limits already.
 func (m *Machine) isCopied(group string) bool {
 	return m.image.Mirrors().Tenant(tenant.PrefixOf(group)).IsCopied()
 }
@@ -131,6 +141,7 @@ func (m *Machine) mustWait(group string, i interest) bool {
 	return false
 }
 
+// holdsJoin reports whether a JoinGroup must wait for the group's last offsets from the source.
 func (m *Machine) holdsJoin(req *kmsg.JoinGroupRequest) bool {
 	if !m.mayBeFollowed(req.Group) {
 		return false
@@ -144,6 +155,8 @@ func (m *Machine) holdsJoin(req *kmsg.JoinGroupRequest) bool {
 	return m.mustWait(req.Group, i)
 }
 
+// holdsFetch reports whether an OffsetFetch must wait for the group's last offsets from the source. The mirroring service's own never
+// does.
 func (m *Machine) holdsFetch(c *FetchOffsets) bool {
 	if c.Mirrored || !m.mayBeFollowed(c.Group) {
 		return false
@@ -227,9 +240,10 @@ func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code err
 	if c.Generation >= 0 {
 		m.noteArrival(c.Group)
 	}
-	// Such a member has read the same records at the same offsets, so its progress is worth keeping. After a failover it may be
-	// beyond the end of the log. It cannot wait for the promotion: a Java group's leader rejoins as soon as it notices the new
-	// cluster, and tries its last commit only once.
+	// carriesOn means that the commit is accepted from a member of the source's group, although that is no member here. It has read the
+	// same records at the same offsets, so its progress is worth keeping. That holds only during and shortly after a promotion: after a
+	// failover its offset may be beyond the end of the log. The commit cannot wait for the promotion to end, because a Java group's
+	// leader rejoins as soon as it notices the new cluster, and tries its last commit only once.
 	carriesOn := c.Generation >= 0 && !isShareGroup(m.find(c.Group))
 	waits := false
 	for _, o := range c.Offsets {
@@ -257,7 +271,7 @@ func (m *Machine) checkMirroredOffset(now time.Time, c *CommitOffsets, o *Offset
 	case state == nil:
 	case cut != nil && o.Offset > *cut:
 		return errcode.CoordinatorLoadInProgress
-	case c.Mirrored && cut != nil:
+	case c.Mirrored && cut != nil: // The mirroring service moves the offset back to the cut.
 	case c.Mirrored && !state.IsReadOnly():
 		return errcode.PolicyViolation
 	case state.StandsStill(now):
@@ -268,7 +282,8 @@ func (m *Machine) checkMirroredOffset(now time.Time, c *CommitOffsets, o *Offset
 	return errcode.None
 }
 
-// holdsTransactional has no grace for a fenced topic. An offset that the other cluster missed would repeat a committed transaction.
+// holdsTransactional reports whether a commit in a transaction must wait. Unlike other commits it gets no mirror.FenceGrace in a fenced
+// topic: if the other cluster missed the offset, a committed transaction would be repeated there.
 func (m *Machine) holdsTransactional(c *CommitOffsets) bool {
 	return slices.ContainsFunc(c.Offsets, func(o OffsetToCommit) bool {
 		state := m.mirrorOf(c.Group, o.Key.Topic)
@@ -276,6 +291,8 @@ func (m *Machine) holdsTransactional(c *CommitOffsets) bool {
 	})
 }
 
+// checkMirroredShareOffsets refuses the mirroring service's start offsets for a share group after the mirror has ended, and makes a
+// client's wait during a promotion.
 func (m *Machine) checkMirroredShareOffsets(c *AlterShareOffsets) error {
 	for _, e := range c.Entries {
 		switch state := m.mirrorByID(c.Group, e.TopicID); {

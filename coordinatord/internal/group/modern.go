@@ -11,6 +11,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
+// This file has what the modern groups have in common: consumer, share and streams groups, as opposed to classic ones (*Group). Their
+// durable state changes only by records. Their soft state, such as timers, is lost with the shard. Each group id has a slot with two
+// views of its group: the newest one includes the records that are still being appended, and the durable one does not.
+
 // anyGroup is a group of any of the four types.
 type anyGroup interface {
 	groupID() string

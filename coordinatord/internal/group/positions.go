@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 )
 
+// maxAwaited is how many of the members that hold up a rebalance are named in the lag report.
 const maxAwaited = 5
 
 // ListPositions asks where groups stand, answered with []Positions.
@@ -44,6 +45,7 @@ type Position struct {
 	Completed int64
 }
 
+// listPositions collects the durable offsets and the state of the selected groups. Package lag turns them into the lag report.
 func (m *Machine) listPositions(c *ListPositions) (list []Positions) {
 	ids := slices.Values(c.IDs)
 	if c.IDs == nil {

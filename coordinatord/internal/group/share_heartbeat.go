@@ -46,6 +46,9 @@ type DescribeShareGroups struct{ IDs []string }
 func (*ShareHeartbeat) command()      {}
 func (*DescribeShareGroups) command() {}
 
+// shareHeartbeat answers a ShareGroupHeartbeat. Members share partitions, so each gets its target assignment at once, without waiting for
+// another to give anything up. A partition is assigned only once the share coordinator has state for it, which the reply's Operation
+// creates.
 func (m *Machine) shareHeartbeat(now time.Time, hb *ShareHeartbeat, out *Effects) (*ShareHeartbeatReply, error) {
 	if err := m.checkCutover(hb.Request.GroupID, hb.Request.MemberEpoch, interest{topics: hb.Request.SubscribedTopicNames}); err != nil {
 		return nil, err
@@ -71,6 +74,7 @@ func (m *Machine) shareHeartbeat(now time.Time, hb *ShareHeartbeat, out *Effects
 	if err != nil {
 		return nil, err
 	}
+	// A member that is one epoch behind is always accepted (true), because it has nothing that it should have given up.
 	if err := g.CheckEpoch(&before.Base, req.MemberEpoch, true); err != nil {
 		return nil, err
 	}

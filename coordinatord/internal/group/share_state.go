@@ -112,6 +112,7 @@ func (g *shareGroup) initialize(c *change, entries []sharestate.Entry) (*ShareOp
 			intent.BeginInitializing(topic, partitions)
 		}
 	}
+	// The groups of a tenant that is copied from another cluster have passed its limits there.
 	followsSource := g.isEmpty() && c.m.isCopied(g.ID)
 	if err := c.m.checkSharePartitions(g.ID, intent.Count()-g.Partitions.Count()); err != nil && !followsSource {
 		return nil, err
@@ -130,6 +131,7 @@ func (g *shareGroup) lacksTopic(image metadata.Reader, topics []string) bool {
 	})
 }
 
+// initializeSubscribed starts creating state for the subscribed partitions that have none, unless another operation is running.
 func (g *shareGroup) initializeSubscribed(c *change) (*ShareOperation, error) {
 	if g.busy(c.now) {
 		return nil, nil
@@ -172,6 +174,7 @@ func (g *shareGroup) checkIdle(now time.Time, despiteMembers bool) error {
 	return nil
 }
 
+// alterShareOffsets starts the operation that sets a share group's start offsets. It creates the group if there is none.
 func (m *Machine) alterShareOffsets(now time.Time, alter *AlterShareOffsets, out *Effects) (*ShareOperation, error) {
 	if err := m.checkMirroredShareOffsets(alter); err != nil {
 		return nil, err
@@ -197,6 +200,7 @@ func (m *Machine) alterShareOffsets(now time.Time, alter *AlterShareOffsets, out
 	return op, nil
 }
 
+// deleteShareOffsets marks topics of an empty share group as being deleted, and starts the operation that deletes their state.
 func (m *Machine) deleteShareOffsets(now time.Time, del *DeleteShareOffsets, out *Effects) (*ShareOperation, error) {
 	g, err := lookup[*shareGroup](m, grouprecord.ShareGroup, del.Group)
 	if err != nil {
@@ -227,6 +231,7 @@ func (m *Machine) deleteShareOffsets(now time.Time, del *DeleteShareOffsets, out
 	return op, nil
 }
 
+// finishShareOperation records the topics for which an operation has succeeded, and lets the group start its next one.
 func (m *Machine) finishShareOperation(now time.Time, done *FinishShareOperation, out *Effects) errcode.Code {
 	op := done.Operation
 	g, ok := m.find(op.Group).(*shareGroup)

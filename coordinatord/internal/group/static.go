@@ -12,6 +12,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// This file has the static members (KIP-345) of classic groups. Such a member has an instance id that survives its restarts. When it
+// comes back it gets a new member id, and takes over the assignment of its former self, if possible without a rebalance.
+
 // replaced is a static member that came back under a new id while its group was stable.
 type replaced struct {
 	old, new *member

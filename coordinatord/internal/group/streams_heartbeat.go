@@ -72,6 +72,8 @@ type StreamsHeartbeatReply struct {
 
 func (*StreamsHeartbeat) command() {}
 
+// streamsHeartbeat answers a StreamsGroupHeartbeat. It works like consumerHeartbeat, but assigns tasks instead of partitions. The tasks
+// follow from the application's topology, which the first member sends, and from the partitions of its topics.
 func (m *Machine) streamsHeartbeat(now time.Time, hb *StreamsHeartbeat, out *Effects) (*StreamsHeartbeatReply, error) {
 	if err := m.checkCutover(hb.Request.Group, hb.Request.MemberEpoch, streamsInterest(hb.Request)); err != nil {
 		return nil, err
@@ -176,6 +178,8 @@ func (g *streamsGroup) configure(c *change, sent *kmsg.StreamsGroupHeartbeatRequ
 	return nil
 }
 
+// noteReports keeps what a heartbeat tells that is not written to the log: how far the member's tasks are restored, and a request to shut
+// down.
 func (g *streamsGroup) noteReports(m *Machine, req *kmsg.StreamsGroupHeartbeatRequest) {
 	if req.TaskOffsets != nil && m.mayKeepTaskOffsets(g, weightKey{taskOffsetsType, req.MemberID}, req.TaskOffsets) {
 		g.taskOffsets[req.MemberID] = req.TaskOffsets

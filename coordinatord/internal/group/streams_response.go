@@ -34,6 +34,8 @@ func (g *streamsGroup) respond(c *change, req *kmsg.StreamsGroupHeartbeatRequest
 		resp.StandbyTasks = tasks.StandbyTasks
 		resp.WarmupTasks = tasks.WarmupTasks
 	}
+	// A member's endpoint is where it answers interactive queries. Every member needs to know which endpoint has which partitions, and
+	// gets that list again whenever its endpoint epoch is not the group's.
 	if !before.SameEndpoint(mem) || reassigned && mem.Endpoint != nil {
 		g.endpointEpoch++
 	}

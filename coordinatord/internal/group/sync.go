@@ -9,6 +9,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// This file is the second half of a classic group's rebalance. After the joins, each member sends SyncGroup, and the leader's request
+// carries the assignment for all. The requests wait until that is in the log.
+
 // SyncError is the answer to a SyncGroup that failed.
 func SyncError(code errcode.Code) *kmsg.SyncGroupResponse {
 	r := kmsg.NewPtrSyncGroupResponse()

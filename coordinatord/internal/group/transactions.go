@@ -10,6 +10,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
+// This file has the offsets that a producer commits in a transaction. They stay pending until the transaction's marker commits or aborts
+// them.
+//
+// Offsets that were written after their transaction's marker would stay pending for good. So a producer's first commit in a transaction
+// takes two rounds. The machine answers it with a Guard, the handler asks the transaction coordinator whether the transaction is open,
+// and then repeats the command with that guard. If a marker has come in between, the guard no longer matches, and the handler must ask
+// again.
+
 // The first versions of TxnOffsetCommit that return GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
 const (
 	txnGroupNotFound    = 6

@@ -19,6 +19,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+// This file serves the three APIs by which administrators describe, alter and delete a share group's start offsets. The group's shard
+// does not have those: they are with the share coordinators. So a change first gets a ShareOperation from the group's shard, and then
+// runs it there.
+
 // EndOffset is a partition's high watermark, or the reason why it is not known.
 type EndOffset struct {
 	Offset int64
@@ -60,6 +64,8 @@ func (h *Handler) describeShareGroupOffsets(ctx context.Context, c call, image m
 	return resp, nil
 }
 
+// shareOffsetsOf returns a group's start offsets with their lag: the offsets from the start to the end of the log, less those that are
+// already finished.
 func (h *Handler) shareOffsetsOf(ctx context.Context, image metadata.Reader, g kmsg.DescribeShareGroupOffsetsRequestGroup) kmsg.DescribeShareGroupOffsetsResponseGroup {
 	if g.GroupID == "" {
 		return kmsg.DescribeShareGroupOffsetsResponseGroup{ErrorCode: int16(errcode.InvalidGroupId)}

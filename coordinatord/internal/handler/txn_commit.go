@@ -87,7 +87,8 @@ func txnCommitResponse(topics []topicCodes) *kmsg.TxnOffsetCommitResponse {
 	return r
 }
 
-// commitInTransaction commits offsets, after verification by the transaction coordinator where needed.
+// commitInTransaction commits offsets in a transaction. For a transaction's first commit the shard only returns a guard. The transaction
+// coordinator must then confirm that the shard's partition is in the transaction, and the command is repeated with that guard.
 func (h *Handler) commitInTransaction(ctx context.Context, c call, req *kmsg.TxnOffsetCommitRequest, command *group.CommitInTransaction) (group.TxnCommitReply, errcode.Code, error) {
 	var none group.TxnCommitReply
 	if req.Group == "" {

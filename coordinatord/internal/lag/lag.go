@@ -69,7 +69,8 @@ func positionsOf(g *group.Positions, image metadata.Reader, q report.LagQuery) [
 	return positions
 }
 
-// Measure completes the rows of groups.
+// Measure returns each group's row of the lag report. It gathers the offsets of all groups by partition, asks each leader once how many
+// records lie beyond them, and sums the answers by topic. The partitions of a leader that does not answer count as unknown.
 func Measure(
 	ctx context.Context, leaders Leaders, image metadata.Reader, groups []group.Positions, q report.LagQuery, now func() time.Time,
 ) (out report.Result[report.GroupLag]) {
@@ -111,6 +112,7 @@ func Measure(
 	return out
 }
 
+// ask sends a node the offsets of the partitions that it leads, and stores its answers in them.
 func ask(ctx context.Context, leaders Leaders, image metadata.Reader, node int32, led []*partition) error {
 	req := &reportv1.MeasureRequest{}
 	for _, p := range led {
@@ -151,6 +153,8 @@ func sum(g group.Positions, partitions map[reader]*partition, nowMs int64, q rep
 	return g.GroupLag
 }
 
+// lagAt returns the lag of one position in the partition. Blocked counts the offsets behind an open transaction, and Expired those that
+// were deleted before the group read them.
 func (p *partition) lagAt(o group.Position, nowMs int64) report.PartitionLag {
 	row := report.PartitionLag{Partition: o.Partition, Committed: o.Offset, LogStart: -1, End: -1}
 	if p.answer == nil {

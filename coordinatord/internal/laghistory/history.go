@@ -66,6 +66,7 @@ func (h *History) Record(now time.Time, measured []report.GroupLag) {
 		}
 		return absent
 	}
+	// If there are too many series, whole groups are dropped, those with the weakest claims first.
 	room := h.maxSeries
 	for _, group := range slices.SortedFunc(maps.Keys(h.groups), func(a, b string) int { return cmp.Or(claim(a)-claim(b), cmp.Compare(a, b)) }) {
 		if n := len(h.groups[group]); n <= room {

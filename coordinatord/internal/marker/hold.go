@@ -10,8 +10,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// While no commit has only some of its markers, the ends of all logs are a cut that has each transaction whole or open. A hold
-// makes such a time for a recovery point. Commits are still decided and answered; only their producers' next transactions wait.
+// This file lets a recovery point cut all logs without tearing a transaction apart.
+//
+// A transaction commits by a marker in each of its partitions. If the point noted the ends of the logs when partition A had its marker and
+// B did not, a restore would bring back half of the transaction. So the point first asks for a hold: the commits that have begun to write
+// their markers finish, and the markers of later ones are kept back. The ends of all logs then have each transaction whole or still open.
+// Commits are decided and answered as usual during a hold; only their producers' next transactions wait.
 
 var errHoldLapsed = errcode.RequestTimedOut.Errorf("the hold on commit markers has lapsed, or a shard was loaded during it")
 

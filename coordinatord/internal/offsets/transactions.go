@@ -6,6 +6,10 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 )
 
+// This file keeps the offsets that are committed in transactions. Such an offset is pending until its transaction's marker is in the log,
+// and then either becomes the group's offset or is dropped. A group's partition is open meanwhile. Any record can be rolled back before
+// it is durable, so each step has one that undoes it.
+
 // AddPending adds the offset that a transaction of a producer will commit, and returns the one that it replaces; nil for none.
 func (t *Table) AddPending(producerID int64, group string, k kafka.TopicPartition, v *Value) *Value {
 	key := pendingKey{group, k}

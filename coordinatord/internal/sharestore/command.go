@@ -52,6 +52,8 @@ func (m *Machine) Decide(now time.Time, t statemachine.Ticket, command Command, 
 	}
 }
 
+// decide executes a request for one share-partition, and returns its reply. Even a read may write: the read of a new leader stores its
+// epoch, which fences the writes of the former leader.
 func (m *Machine) decide(now time.Time, q *Request, out *effects) Reply {
 	p := m.latest[q.Key]
 	registration := m.config.Image().Partition(q.TopicID, q.Partition)
@@ -84,6 +86,7 @@ func (m *Machine) decide(now time.Time, q *Request, out *effects) Reply {
 	if p == nil {
 		return Reply{State: sharestate.State{StartOffset: sharestate.Unset, DeliveryCompleteCount: sharestate.Unset}}
 	}
+	// A summary has no use for a leader epoch, so the lag report uses that field to ask for the first offset that is not finished.
 	if q.Op == kmsg.ReadShareGroupStateSummary && q.LeaderEpoch == sharestate.PastFinished {
 		return Reply{State: p.snapshot.SkipFinished()}
 	}
@@ -121,6 +124,8 @@ func (q *Request) check(p *partition) error {
 	return nil
 }
 
+// initialize writes a new snapshot that starts at the request's offset, and so drops the progress that p has. p is nil for a new
+// share-partition.
 func initialize(now time.Time, q *Request, p *partition, leaderEpoch int32, out *effects) {
 	r := sharestate.Record{Key: q.Key, CreateTimestampMs: now.UnixMilli(), WriteTimestampMs: now.UnixMilli()}
 	r.StateEpoch = q.StateEpoch
@@ -143,6 +148,8 @@ func initialize(now time.Time, q *Request, p *partition, leaderEpoch int32, out 
 	out.Append(&Record{Record: r})
 }
 
+// write stores a change of a share-partition, in which the start offset never goes back. Usually the record has only the change. After
+// UpdatesPerSnapshot of those it is a snapshot of the whole state, so that the log before it can be pruned.
 func (m *Machine) write(now time.Time, p *partition, change sharestate.State, out *effects) {
 	r := p.snapshot
 	switch {

@@ -14,8 +14,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/sharestate"
 )
 
-// maxExactBatches is the size above which a state stops telling terminal records apart. While one record is held, the start offset
-// stands still, and every change of outcome behind it would add a batch until a snapshot no longer fits the log.
+// maxExactBatches is the size above which a state stops telling terminal records apart. A batch here is a range of offsets with one
+// delivery state, and a record is terminal once it will not be delivered again. While one record is held, the start offset stands still,
+// and every change of outcome behind it would add a batch until a snapshot no longer fits the log.
 const maxExactBatches = 1024
 
 // Config configures a Machine.

@@ -15,6 +15,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
+// A Kafka Streams application describes its processing as a topology. Each subtopology reads source topics, may keep its state in
+// changelog topics, and may pass records to other subtopologies through repartition topics. The last two kinds are internal topics, which
+// are created for the application. This file derives their partition counts, and the number of tasks, from the source topics that exist.
+// The topics of a copartition group are joined, and so must have equal counts.
+
 // Tasks are assigned in the shard's loop, and a small topology can name the same large topic many times.
 const maxTasks, maxTaskInputs, maxPlacements = 100_000, 1_000_000, 20_000_000
 
@@ -196,6 +201,7 @@ func (c *Configured) copartition(image metadata.Reader, s *grouprecord.Subtopolo
 	return nil
 }
 
+// checkInternalTopics returns the internal topics to create. The status is nil only if all exist with the right number of partitions.
 func (c *Configured) checkInternalTopics(image metadata.Reader) ([]kmsg.CreateTopicsRequestTopic, *Status) {
 	var create []kmsg.CreateTopicsRequestTopic
 	missing := map[string]bool{}

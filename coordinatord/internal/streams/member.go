@@ -33,6 +33,7 @@ func (m *Member) Metadata() grouprecord.Value {
 
 // Current implements membership.Member.
 func (m *Member) Current() grouprecord.Value {
+	// The records of streams groups number the states from 1. byRole(true) includes the epochs at which the active tasks were assigned.
 	return &grouprecord.StreamsCurrent{
 		Epoch: m.Epoch, PreviousEpoch: m.PreviousEpoch, State: int8(m.State) + 1,
 		Assigned: m.Assigned.byRole(true), PendingRevocation: m.PendingRevocation.byRole(true),

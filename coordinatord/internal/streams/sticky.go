@@ -56,6 +56,7 @@ type placement struct {
 	quota, extras int
 }
 
+// thread is a member, with the tasks that it has got so far. The threads of one instance of the application form a process.
 type thread struct {
 	*Member
 	process *process
@@ -66,6 +67,8 @@ type thread struct {
 
 type process struct{ threads, tasks int }
 
+// warmCopy is a member that has a task's state already, and so could run the task without restoring all of it. offset is how far that
+// state goes.
 type warmCopy struct {
 	*thread
 	// role is the member's previous role; Warmup for state that it only has on disk.
@@ -103,6 +106,8 @@ func newPlacement(g *Group, options AssignOptions) *placement {
 	return p
 }
 
+// placeActive gives each task its active member. While they have room, it prefers the member that ran the task, then one that had a
+// standby, then one with state on disk. The other tasks go to the least loaded members.
 func (p *placement) placeActive(tasks []Task) {
 	p.quota = len(tasks) / len(p.threads)
 	p.extras = len(tasks) % len(p.threads)
@@ -124,7 +129,9 @@ func (p *placement) placeActive(tasks []Task) {
 	}
 }
 
-// placeStandbys needs more processes than replicas.
+// placeStandbys gives each stateful task so many standbys, in other processes. A member that has the task's state is preferred, unless
+// another would differ from the task's copies in more rack-aware tags. active is the number of active tasks. There must be more processes
+// than replicas.
 func (p *placement) placeStandbys(tasks []Task, active, replicas int) {
 	total := active + replicas*len(tasks)
 	p.quota = total / len(p.threads)

@@ -7,6 +7,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
+// This file is what a shard of transactions does by the clock: it aborts the transactions that have timed out, and deletes idle
+// transactional ids. It also looks after the parked commands. Those have arrived while their producer's previous transaction was still
+// writing its markers, and wait a while for that to end before they get CONCURRENT_TRANSACTIONS.
+
 // Due is when Tick has something to do.
 func (m *Machine) Due() time.Time {
 	var due time.Time
@@ -113,7 +117,8 @@ func (m *Machine) isOverdue(s *slot, now time.Time) bool {
 	return false
 }
 
-// lookForOverdue brings the next look forward. If one is due sooner, it makes sure of another.
+// lookForOverdue makes sure that abortTimedOut runs at a time. If its next run is later, that is brought forward. If it is sooner, Tick
+// schedules another run by lookAgain.
 func (m *Machine) lookForOverdue(at time.Time) {
 	if at.After(m.lookAgain) {
 		m.lookAgain = at
