@@ -15,6 +15,9 @@ import (
 	"chancery.example/chancery.git/services/rpc/transport"
 )
 
+// This file watches whether this process can reach each controller. If the network fails only between it and the active controller, a
+// standby can still relay its calls, and its heartbeats then keep it from being fenced.
+
 const (
 	// pathInterval is the pause between checks of a path, and the time that a ping on an open connection gets. With
 	// freshPingTimeout, a silent path is known within 3.5 s, so the second heartbeat after the cut takes another way.

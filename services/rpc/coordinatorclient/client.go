@@ -98,7 +98,7 @@ func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int3
 		switch {
 		case err == nil:
 			return reply.GetReply(), nil
-		case errcode.Of(err) == errcode.NotCoordinator, transport.Unsent(err):
+		case errcode.Of(err) == errcode.NotCoordinator, transport.Unsent(err): // Even a request that is not idempotent goes again.
 		case transport.Answered(err):
 			return nil, err
 		case !api.Repeatable(envelope.GetApiKey()):

@@ -62,6 +62,8 @@ type totalKey struct {
 	peerZone string
 }
 
+// flow counts the bytes of one topic that have crossed to or from one zone for one purpose: all of them for the metrics, and the recent
+// ones for the report.
 type flow struct {
 	topic string
 	total int64

@@ -21,6 +21,7 @@ type peer struct {
 	conn transport.Conn
 	// unanswered counts the probes that were sent since then.
 	unanswered int
+	// replaced is the peer's last word on whether other gateways have taken over this one's clients; see responder.Probe.
 	replaced   bool
 	roundTrips roundTrips
 }
@@ -117,7 +118,8 @@ type responder struct {
 	image func() metadata.Reader
 }
 
-// Probe lets a gateway that has lost the controllers tell whether all have.
+// Probe answers a probe. A gateway that has lost the controllers cannot tell whether all processes have, or only itself. So a peer whose
+// metadata is newer tells the gateway whether it has been fenced and others can take its clients.
 func (r responder) Probe(_ context.Context, req *reportv1.ProbeRequest) (*reportv1.ProbeResponse, error) {
 	image := r.image()
 	newer := req.GatewayId != nil && image.Offset() > req.GetMetadataOffset()

@@ -151,6 +151,7 @@ func (w *Watcher) unreachable() (out []registration) {
 func (w *Watcher) report(ctx context.Context) {
 	repeat := time.NewTimer(lifecycle.UntilTick(time.Now(), repeatInterval))
 	defer repeat.Stop()
+	// owed means that the controller may still believe something to be broken, so a report is due even if all is well.
 	for owed := false; ; {
 		select {
 		case <-ctx.Done():

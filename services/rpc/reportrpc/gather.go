@@ -129,6 +129,8 @@ func SilenceOf(err error) report.Silence {
 	return report.Unreachable
 }
 
+// ask sends a question to one instance. Gateways do not call each other, so a question for another gateway goes through a coordinator, to
+// which all gateways have attached themselves.
 func (g *Gatherer) ask(ctx context.Context, to instance, q *reportv1.Question) (*reportv1.Answer, error) {
 	forwarded := to.role == mtls.Gateway
 	if forwarded {

@@ -51,7 +51,8 @@ type appendStream struct {
 	// unanswered is nil once the stream is broken: it accepts no more appends.
 	unanswered map[uint64]*part
 	nextID     uint64
-	// creditBytes is the node's bound on sentBytes; 0 while it has named none.
+	// sentBytes counts all records that were sent on the stream. creditBytes is the count at which sending pauses. The node raises it as
+	// it takes records, which bounds those on their way. It is 0 while the node has named none.
 	sentBytes, creditBytes int64
 }
 

@@ -8,6 +8,14 @@ import (
 	"chancery.example/chancery.git/services/rpc/flows"
 )
 
+// This file chooses the connection on which an append goes to a storage node. A lane is one connection with its queue. Small appends use
+// the shared lane, and large ones, or floods of small ones, use the bulk lanes, so that they do not delay the others. Each partition has
+// one bulk lane as its home.
+//
+// Appends on different lanes can overtake each other, but those of one partition must arrive in order. So a partition is pinned to its
+// lane while it has unanswered appends there. To move it to another lane, its new appends are held back until all earlier ones are
+// answered.
+
 const (
 	// returnAfter is how long a partition's appends must have been small before it leaves a bulk lane. A producer of mixed sizes would
 	// otherwise wait for a move before each.
@@ -45,7 +53,8 @@ func (a *appender) route(whole *part, now time.Time) []*appendLane {
 	return a.routes
 }
 
-// wantedLane applies the rule of package flows to a partition that has so many bytes in an append.
+// wantedLane returns the lane that would suit a partition with so many bytes in an append, regardless of its pin. The thresholds are
+// those of package flows. A partition floods if its unanswered appends together are large.
 func (a *appender) wantedLane(key kafka.TopicIDPartition, p *pin, whole *part, bytes int, now time.Time) *appendLane {
 	shared := a.lanes[0]
 	if whole.small && !a.rule.Busy(a.smallBytes) {
@@ -87,16 +96,16 @@ func (a *appender) follow(p *pin, wanted *appendLane, small bool, now time.Time)
 		p.bulkAt = now
 	}
 	switch {
-	case p.lane == nil:
+	case p.lane == nil: // The partition has no unanswered appends, so any lane keeps its order.
 		p.lane = wanted
-	case p.next != nil:
+	case p.next != nil: // It is moving already.
 		if wanted != shared {
 			p.next = wanted
 		}
 	case wanted == p.lane:
-	case !small && p.lane == shared:
+	case !small && p.lane == shared: // A large append must not delay the small ones of others, even if its partition has stalled.
 		p.next = wanted
-	case wanted == shared && now.Sub(p.bulkAt) < returnAfter, p.stalled(now):
+	case wanted == shared && now.Sub(p.bulkAt) < returnAfter, p.stalled(now): // The partition stays where it is.
 	default:
 		p.next = wanted
 	}
@@ -134,7 +143,8 @@ func (a *appender) unpin(key kafka.TopicIDPartition, now time.Time) {
 	}
 }
 
-// review runs each second. It evens out the lanes, and gives up the moves that have stalled, unless that put bulk on the shared lane.
+// review runs each second. It evens out the partitions' homes, and gives up the moves of stalled partitions, whose held appends then go
+// on their old lanes. A move is kept if giving it up would put large appends on the shared lane.
 func (a *appender) review(now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

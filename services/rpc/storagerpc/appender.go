@@ -13,8 +13,11 @@ import (
 	"chancery.example/chancery.git/services/rpc/flows"
 )
 
-// appender spreads appends over lanes while preserving per-partition order; the package comment says how. Its mutex guards all
-// its state and that of the lanes; nothing blocks while holding it, and callbacks run outside of it.
+// appender sends a client's appends to its storage node over several connections, called lanes, and keeps each partition's appends in
+// order. append_routes.go chooses a lane for each partition, and may hold a partition's append back while it moves to another lane. An
+// append whose partitions go different ways is split into parts, and is answered once all of them are.
+//
+// Its mutex guards all its state and that of the lanes; nothing blocks while holding it, and callbacks run outside of it.
 type appender struct {
 	logger *slog.Logger
 	rule   flows.Rule
@@ -111,7 +114,7 @@ func (a *appender) commonLane(routes []*appendLane) *appendLane {
 	return routes[0]
 }
 
-// sendSplit splits an append and sends each partition on its lane.
+// sendSplit splits an append and sends each partition on its lane. A partition whose route is nil is moving, and its part is held.
 func (a *appender) sendSplit(whole *part, routes []*appendLane) {
 	req := whole.req
 	split := &splitAppend{

@@ -18,6 +18,9 @@ import (
 	"chancery.example/chancery.git/services/access/mtls"
 )
 
+// This file authenticates the two ends of a file channel: the unix socket over which a storage node passes open segment files to a client
+// on the same machine (file_channel.go).
+//
 // A channel opens with the client sending a random token. The server only writes to it in response to a gRPC call that names the
 // token, so whoever knows the token gets that caller's records. Both ends must belong to one user. That does not tell containers
 // on the host's network apart, so with mutual TLS the token travels inside a TLS session, after the server has stated its process

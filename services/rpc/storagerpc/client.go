@@ -47,7 +47,9 @@ type ClientConfig struct {
 	Logger      *slog.Logger
 }
 
-// Client is a storage node in another process.
+// Client is a storage node in another process. It has several connections to the node, so that small requests and new records never queue
+// behind large transfers. One shared connection carries what is small, and three groups carry reads of old records, reads at the logs'
+// ends, and bulk appends. A lane is the queue of fetches or appends for one connection.
 type Client struct {
 	config ClientConfig
 	// conns has the shared connection and those for old records, then as many for the logs' ends, and then those for bulk appends.

@@ -22,7 +22,8 @@ type resultQueue struct {
 	expected int
 	// finishing is set when no more appends will arrive; the sender exits once expected reaches zero.
 	finishing bool
-	// creditBytes goes out with each frame, and creditDue asks for one even without results. toldBytes is what the last one had.
+	// creditBytes is how many bytes of records the client may have sent on the stream in all. It goes out with each frame, and creditDue
+	// asks for a frame even without results. toldBytes is the credit in the last frame.
 	creditBytes, toldBytes int64
 	creditDue              bool
 }
@@ -51,7 +52,8 @@ func (q *resultQueue) put(r numberedResult) {
 	}
 }
 
-// grant lets the client send shareBytes beyond what the node has taken. Results tell it, unless they are slower than the records.
+// grant lets the client send shareBytes beyond what the node has taken. The new credit normally travels with the next results. If those
+// are slow, as when they wait for followers, it gets a frame of its own once it has grown by a quarter of the share.
 func (q *resultQueue) grant(takenBytes, shareBytes int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -16,6 +16,9 @@ import (
 	"chancery.example/chancery.git/services/rpc/transport"
 )
 
+// This file is the wire format of reads from a tiering instance. The generated protobuf code would copy the records, so the response is
+// encoded by hand, with the field numbers of ReadResponse in proto/tiering/v1, and the service is registered by hand too.
+
 // TierRead is the answer to a read from the remote tier: the ReadResponse of proto/tiering/v1, with records that are not
 // copied. The receiver must release its records.
 type TierRead struct {

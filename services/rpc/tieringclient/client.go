@@ -154,7 +154,8 @@ func (c *Client) askOwner(ctx context.Context, image metadata.Reader, topicID uu
 	})
 }
 
-// askWhile makes one call. Calls have no deadline, so one to an instance that hangs ends only when the metadata no longer fits it.
+// askWhile makes one call to an instance. Calls have no deadline, so one to an instance that hangs would never end. It is canceled once
+// fits reports that the newest image no longer gives the instance this work, or the instance has got another connection.
 func (c *Client) askWhile(ctx context.Context, image metadata.Reader, id int32, question question, fits func(metadata.Reader) bool) error {
 	conn, err := c.Channel(image, id)
 	if err != nil {

@@ -19,6 +19,10 @@ import (
 	"chancery.example/chancery.git/services/rpc/transport"
 )
 
+// The relay takes records to other zones through the object store, in place of the network between the zones. A gateway uploads batches
+// to a tiering instance of its zone, which stores them in an object. Appends and followers' fetches then carry only references to that
+// object. In each zone one instance, the holder, loads the object, and storage nodes resolve the references there to get the bytes.
+
 // ErrNoRelay means that a zone has no tiering instance that can relay now.
 var ErrNoRelay = errors.New("the zone has no usable tiering instance that relays")
 
@@ -38,7 +42,8 @@ func NewRelay(c instances.Config, self metadata.Member, zone string) *Relay {
 	return &Relay{config: c, Set: instances.New(metadata.Tiering, c.DialSpread), self: self, zone: zone}
 }
 
-// holder returns the instance that keeps an object for a zone. All callers must agree on it, so their own paths do not count.
+// holder returns the instance that keeps an object for a zone: the one that made the object if it is in that zone, and otherwise one that
+// the object's random number picks. All callers must agree on it, so it does not matter which instances the caller can reach.
 func holder(image metadata.Reader, zone string, object storage.RelayObject) (int32, bool) {
 	if s := image.Service(metadata.Tiering, object.Origin); s != nil && !s.Fenced && s.Zone() == zone && relays(s) {
 		return s.ID, true

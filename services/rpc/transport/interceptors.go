@@ -12,6 +12,10 @@ import (
 	"google.golang.org/grpc/stats"
 )
 
+// This file wraps each gRPC call. On the server it authorizes the call, and turns a Kafka error into a status. On the client it turns
+// that back, and finds out whether a failed call has ever left the process: a sentMark in the call's context is set when its headers go
+// out. A call that was never sent is safe to repeat; see Unsent.
+
 // defaultCallTimeout is the deadline of unary calls whose caller set none.
 const defaultCallTimeout = 30 * time.Second
 

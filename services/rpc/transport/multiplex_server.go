@@ -21,6 +21,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// A gRPC call of its own is costly for a small request, so clients may send many unary calls over one long-lived stream. This file is the
+// server's end of such a stream: it takes the calls out of each frame, runs them concurrently by their methods' names, and sends the
+// replies back in frames as they finish.
+
 // idleCallWorkers is how many goroutines are kept for the next calls.
 const idleCallWorkers = 32
 
