@@ -12,6 +12,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// This file has what Bitnami's Kafka image does beyond turning variables into settings: its defaults, its own variables for TLS and
+// users, and the files that it looks for. With it, a compose file for that image works with Chancery's. Keys here are variables' names in
+// the form of settings, so client.users is KAFKA_CLIENT_USERS. Rename without a new name removes a key.
+
 const bitnamiDefault = "default of Bitnami's image"
 
 // advertiseHostName lets other containers connect to a service that says nothing of listeners, as Bitnami's image does.
@@ -87,6 +91,8 @@ func (v *variables) translateBitnami() error {
 	return v.addBitnamiUsers()
 }
 
+// addBitnamiUsers turns KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS into PLAIN users on every listener, and into SCRAM users for a new
+// cluster. It does nothing if there is a JAAS file.
 func (v *variables) addBitnamiUsers() error {
 	n := v.Node()
 	users := splitBitnamiList(v.Map()["client.users"])

@@ -29,7 +29,9 @@ const (
 	registrationPoll = 10 * time.Millisecond
 )
 
-// declarer keeps the cluster informed of this process's file, and logs where that differs from the others.
+// declarer sends the active controller what this process's properties file says, which is called declaring the file. From the files of
+// all processes, the controller derives one value for each cluster-wide setting; see package clustersettings. The declarer sends the file
+// again whenever the metadata lacks it, and logs where it differs from the others.
 type declarer struct {
 	task
 	p           *parts
@@ -107,9 +109,11 @@ func (d *declarer) watch(ctx context.Context) {
 	}
 }
 
-// isRegistered matters for a controller, which is ready before that.
+// isRegistered reports whether the process has registered. Only a controller is ready before it has.
 func (d *declarer) isRegistered() bool { return d.p.controller == nil || d.p.controller.IsRegistered() }
 
+// place returns the address and the host by which the controller recognizes a stateless process after a restart, when it may have another
+// id. It is empty for the other processes.
 func (d *declarer) place() string {
 	if !d.p.target.stateless() {
 		return ""
@@ -122,7 +126,8 @@ func (d *declarer) place() string {
 	return address + " on " + host
 }
 
-// declare fails only if the active controller is too old. After other failures, the next call tries again.
+// declare sends the file, unless the image has it or this controller has got it already. It fails only if the active controller is too
+// old. After other failures, the next call tries again.
 func (d *declarer) declare(ctx context.Context) error {
 	d.readPointKey()
 	d.file.Setup = d.p.setup()

@@ -15,6 +15,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// This file lets 'chancery all' stand in for a Kafka container image, which is configured by variables such as KAFKA_LISTENERS. images.go
+// reads and translates the variables, and this file decides which of them apply.
+//
+// Such variables may also be meant for a client, or be left over in a shell. So they apply only if one of them clearly describes a
+// broker, and never change an existing cluster's directories or ids. A variable that is not applied gets a warning. If it is a security
+// setting it gets an error, because the broker would otherwise start less secured than its operator believes.
+
 // environmentMark is a file in the metadata directory of a cluster that applies Kafka's variables. Releases up to 0.6 did not read
 // them, so applying them would give their clusters other addresses.
 const environmentMark = "reads-kafka-variables"
@@ -50,6 +57,8 @@ func CompleteFromEnvironment(s *config.Settings, f AllFlags, environ []string) (
 	return v.users, nil
 }
 
+// addVariables reads the variables into v, and applies them to the settings s. It only reports them if none describes a broker, or if the
+// data directory has a cluster that was created without them.
 func addVariables(s *config.Settings, f AllFlags, v *variables, environ []string) error {
 	dir, err := dataDir(s, f)
 	mode := valueIn(environ, modeVariable)
@@ -91,6 +100,8 @@ func addVariables(s *config.Settings, f AllFlags, v *variables, environ []string
 		return err
 	}
 	before := configdef.NewNode(s.Map())
+	// Variables that only advertise listeners also get listeners on the same ports, unless the settings have their own. They get them
+	// even then if they ask for security that those listeners lack.
 	secures := isSecured(v.Node()) && !anySecured(before, configdef.Listeners.Of(before))
 	if advertised, ok := v.Get("advertised.listeners"); ok && (secures || !configdef.Listeners.IsSet(before)) {
 		v.SetDefault("listeners", listenerHost.ReplaceAllString(advertised, "://:"), v.Where("advertised.listeners"))
@@ -150,7 +161,8 @@ func checkStillSecured(before, after *configdef.Node) error {
 	return nil
 }
 
-// applyVariables sets each variable or says why not: in a warning, or in an error if it secures the cluster. With unread, it sets none.
+// applyVariables sets each variable or says why not: in a warning, or in an error if it secures the cluster. existing means that the data
+// directory has a cluster already. If unread is not empty, no variable is set, and unread is the reason.
 func applyVariables(s *config.Settings, f AllFlags, v *variables, existing bool, unread string) error {
 	maps.Copy(s.Ignored, v.Ignored)
 	var errs []error
@@ -162,7 +174,7 @@ func applyVariables(s *config.Settings, f AllFlags, v *variables, existing bool,
 		switch {
 		case s.Map()[key] == value:
 			continue
-		case v.ofBroker && unread != "":
+		case v.ofBroker && unread != "": // The reason stays unread, even for an unknown key.
 		case !known:
 			reason = cmp.Or(adviceFor(key), s.CheckKey(key, value).Error())
 		case unread != "":

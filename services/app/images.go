@@ -12,6 +12,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
+// This file reads the variables by which the Kafka container images of Apache, Bitnami and Confluent are configured, and turns them into
+// settings. KAFKA_NUM_PARTITIONS, or Bitnami's KAFKA_CFG_NUM_PARTITIONS, becomes num.partitions. Some variables are the images' own, and
+// are translated. environment.go decides whether the result is applied.
+
 const jaasKey = "java.security.auth.login.config"
 
 var (
@@ -34,7 +38,8 @@ type variables struct {
 	ofBroker, bitnami bool
 	// misspelled means that an unknown variable asks for TLS, logins or ACLs.
 	misspelled bool
-	// users are Bitnami's, in the form of scram.bootstrap.users.file.
+	// root is the container's root directory, and is empty outside a container. users are Bitnami's, in the form of
+	// scram.bootstrap.users.file.
 	root, users string
 }
 
@@ -47,7 +52,8 @@ func valueIn(environ []string, name string) string {
 	return ""
 }
 
-// read leaves out a variable that the settings refer to, because it means what they say.
+// read collects the settings of a mounted server.properties and of the variables, and notes whether they describe a broker. It leaves out
+// a variable to which the settings s refer, as in ${env:KAFKA_PASSWORD}, because that is only a value of theirs.
 func (v *variables) read(environ []string, s *config.Settings) (err error) {
 	file := v.mounted("server.properties")
 	v.Settings, err = config.Read(file, nil)
@@ -68,7 +74,7 @@ func (v *variables) read(environ []string, s *config.Settings) (err error) {
 		case ofClientsOnly.MatchString(name):
 			v.Ignored[name] = "it is a setting of clients"
 			continue
-		case strings.HasPrefix(v.Where(key), "KAFKA_CFG_"):
+		case strings.HasPrefix(v.Where(key), "KAFKA_CFG_"): // Bitnami's spelling of the key wins.
 			v.yieldTo(key, value, name)
 			continue
 		}

@@ -17,6 +17,9 @@ import (
 	"chancery.example/chancery.git/tiering"
 )
 
+// This file checks, before a process starts, that its settings and directories will do for its target: the service that it runs, or All.
+// It also fills in the defaults with which 'chancery all' runs without a properties file.
+
 // needed are the keys that a target cannot do without, and what to set where one is missing.
 var needed = map[Target]map[string]string{
 	All:          {"log.dirs": "a directory, as with --data", "metadata.log.dir": "a directory, as with --data"},

@@ -16,6 +16,9 @@ import (
 	"chancery.example/chancery.git/tiering"
 )
 
+// This file judges each setting of a process: whether it is applied, has no effect, or is refused, and why. Such a judgment is a verdict.
+// A starting process logs the doubtful ones, and CheckFile gives all of them for a file without starting anything.
+
 // DefaultAllFlags are the flags of `chancery all` when none is given.
 func DefaultAllFlags() AllFlags { return AllFlags{Dir: "data", KafkaListen: "127.0.0.1:9092"} }
 
