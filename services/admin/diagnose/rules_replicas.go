@@ -54,17 +54,20 @@ func checkOffline(f *facts, c *findings) {
 // command accepts those losses.
 func checkLostPartitions(f *facts, c *findings) {
 	var entries []string
+	reported := map[string]bool{}
 	for _, t := range f.truncations {
-		if !t.All {
+		entry := configdef.LossOfAll(kafka.TopicPartition(t.TopicPartition)).String()
+		if !t.All || reported[entry] { // Several short replicas of a partition report the same loss.
 			continue
 		}
+		reported[entry] = true
 		c.partition(Finding{
 			Severity: Critical, Check: "records-lost", Summary: "whose last copy on a disk is lost",
 			Cause: "A node has returned without the only copy of some or all records of a partition. New records follow those that are left, " +
 				"on a disk or in the remote tier, and begin at offset 0 if there are none.",
 			Next: "See any finding remote-left-behind first. Tell the owners of the topics, and reset the groups that read them. Then accept the loss.",
 		}, t.TopicPartition, "node %d had the last copy", t.Node)
-		entries = append(entries, configdef.LossOfAll(kafka.TopicPartition(t.TopicPartition)).String())
+		entries = append(entries, entry)
 	}
 	c.offerToAccept("records-lost", entries)
 }

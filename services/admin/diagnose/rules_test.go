@@ -182,6 +182,7 @@ func TestRules(t *testing.T) {
 		`critical 2 partitions whose last copy.*a:1: node 2 had the last copy.*`: func() {
 			f.truncations = []report.Truncation{
 				{TopicPartition: topicPartition{Topic: "a"}, Node: 2, All: true},
+				{TopicPartition: topicPartition{Topic: "a"}, Node: 3, All: true},
 				{TopicPartition: topicPartition{Topic: "a", Partition: 1}, Node: 2, All: true},
 			}
 		},

@@ -76,7 +76,8 @@ func (a *Admin) PrecheckRole(ctx context.Context, needed RequiredRole) Precheck 
 		return Unchecked("whether the tenant is read-only")
 	case a.isReadOnly(ctx):
 		return Precheck{Refusal: &Error{kerr.PolicyViolation, fmt.Sprintf("this user's tenant is %v, and can only consume and commit", tenant.ErrSuspended)}}
-	case inTenant: // An administrator's change may be a revocation, which its command knows.
+	case inTenant:
+		// Another cluster may serve the client's own tenant. A change of access may only revoke rights, which a fenced tenant accepts.
 		return a.PrecheckServed(ctx, needed == AccessAdmin, "")
 	}
 	return Precheck{}
@@ -107,7 +108,8 @@ func (a *Admin) isReadOnly(ctx context.Context) bool {
 	return len(own.Rows) > 0 && own.Rows[0].Configs[tenant.SuspendedKey] == string(tenant.ReadOnly)
 }
 
-// TenantOf returns the tenant whose limits count what the client names with a prefix. It is empty if there is none, or none is known.
+// TenantOf returns the name of the tenant that owns a name with this prefix. For a tenant's client, that is always its own tenant
+// (Directory.Inside). It is empty if there is none, or none is known.
 func (a *Admin) TenantOf(ctx context.Context, prefix tenant.Prefix) string {
 	if d, _ := a.Directory(ctx, ""); d.Inside != "" || prefix == "" {
 		return d.Inside
@@ -132,7 +134,7 @@ func (g Growth) Add(tenantName string, l tenant.Limit, n int) {
 	}
 }
 
-// PlannedTenant is a change of a tenant that comes before its growth.
+// PlannedTenant is a tenant that the same plan first creates or alters, and whose limits are therefore not yet the cluster's.
 type PlannedTenant struct {
 	IsNew   bool
 	Configs map[string]string

@@ -36,12 +36,13 @@ const (
 	Pause Action = "pause"
 	// Resume also takes back a promotion that has not reached Sealed.
 	Resume Action = "resume"
-	// Promote takes Change.Fence and Change.Hold. Repeating it without Hold releases a held promotion.
+	// Promote begins the planned end of a mirror, and takes Change.Fence and Change.Hold. With Hold, the promotion does not end until
+	// the change is repeated without it.
 	Promote Action = "promote"
-	// FailOver takes the partitions' SourceEndOffset.
+	// FailOver ends a mirror without its source. It takes the partitions' SourceEndOffset, which shows what was not copied.
 	FailOver Action = "failover"
-	// Resync clears the stops of the listed partitions, and takes their CutOffset and StartOffset. It leaves partitions alone that
-	// are not stopped. With Recreate it deletes the topic instead, and the link then mirrors it again. To drop records it also needs
+	// Resync lets the listed partitions go on if their copying has stopped, and takes their CutOffset and StartOffset. It leaves the
+	// others alone. With Recreate it deletes the topic instead, and the link then mirrors it again. To drop records it also needs
 	// Delete on the topic, which must not be protected.
 	Resync Action = "resync"
 	// Fence makes an ordinary topic Fenced, and Unfence takes that back. Fence also needs Read on the topic, or a link's rights.
@@ -51,7 +52,7 @@ const (
 	// partitions' CutOffset, Recopy, StartOffset and SourceEpoch. It needs the rights of a link's actions.
 	Reverse Action = "reverse"
 	// RestoreTopic creates a topic, and takes Restore, PartitionCount, SourceReplicas, Configs and the SourceEpoch of one partition,
-	// which counts for all. It needs Create on the topic and Read on the restore's, and not Alter.
+	// which counts for all. It needs Create on the topic and Read on the topic that it restores, and not Alter.
 	RestoreTopic Action = "restore"
 )
 
@@ -68,11 +69,12 @@ const (
 	FollowTenant Action = "follow-tenant"
 	// ConfirmFence notes that the source of a tenant that has failed over needs no more fence. It takes Epoch.
 	ConfirmFence Action = "confirm-fence"
-	// RaiseEpochs takes the partitions' SourceEpoch.
+	// RaiseEpochs lifts the partitions' leader epochs above their SourceEpoch, since a leader refuses batches of a later epoch.
 	RaiseEpochs Action = "raise-epochs"
-	// StopPartitions takes the partitions' Stop.
+	// StopPartitions ends the copying of partitions until a Resync. Their Stop says why.
 	StopPartitions Action = "stop"
-	// Review takes the partitions' Unproven, and the CutOffset of those that must be copied again.
+	// Review records whether compacted partitions may have missed tombstones, which is their Unproven. It takes the CutOffset of those
+	// that must be copied again.
 	Review Action = "review"
 	// ConfirmCut clears the CutOffset of the listed partitions, whose leaders have truncated and whose groups are not beyond it.
 	ConfirmCut Action = "confirm-cut"
@@ -104,7 +106,8 @@ type Change struct {
 	Partitions     []PartitionChange `json:"partitions,omitempty"`
 	// Restore is also set in the FailOver and the Finish that end a restore.
 	Restore *Restore `json:"restore,omitempty"`
-	// KeepHistory makes a topic that is reversed an archive, with the limits that it has now. KeepPolicy adds its cleanup.policy.
+	// KeepHistory lets a topic that is reversed keep its present retention, instead of following its source's. KeepPolicy does the same
+	// for its cleanup.policy.
 	KeepHistory bool `json:"keep_history,omitempty"`
 	KeepPolicy  bool `json:"keep_policy,omitempty"`
 	// SourceReplicas and SourceMinISR count for a topic that Follow creates. They are 0 if the instance does not tell.

@@ -12,7 +12,8 @@ type prepared struct {
 	// runs are parts of the fetched bytes, between which stand the batches that had to be rebuilt.
 	runs  [][]byte
 	bytes int
-	// position is the one after them.
+	// position is where the copying stands after these batches. Its next is the offset to fetch, and its tail the end of the local log.
+	// They differ only before the first batch, if the source has a gap there.
 	position
 	// hole is the first fetched offset without a record; -1 if there is none.
 	hole int64
@@ -57,6 +58,7 @@ func prepare(codecs *recordbatch.Codecs, run []byte, at position, checksums bool
 		if out.hole < 0 && (h.BaseOffset() > out.next || h.Count() <= h.LastOffsetDelta()) {
 			out.hole = out.next
 		}
+		// The next fetch names fetchEpoch, by which the source finds a divergence. The source would not know an epoch that is replaced.
 		out.fetchEpoch = h.LeaderEpoch()
 		if out.fetchEpoch < max(out.lastEpoch, 0) {
 			h.SetLeaderEpoch(max(out.lastEpoch, 0))

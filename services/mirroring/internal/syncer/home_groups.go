@@ -217,8 +217,9 @@ func (h home) commitShared(ctx context.Context, g plan.Group, positions map[kafk
 	return err
 }
 
-// clamp moves every group's offsets that are beyond the given ends back to them. After a cut, every share group is reset, since it may
-// have acknowledged dropped records beyond its start. Coordinators do that despite a group's members only after a cut.
+// clamp moves every group's offsets that are beyond the given ends back to them. cut means that the logs were truncated to those ends.
+// Each share group's start offset is then committed even if it stays the same, which resets the group: it may have acknowledged dropped
+// records beyond its start. Coordinators accept these commits for a group with members only after a cut, so that refusal is no failure.
 func (h home) clamp(ctx context.Context, ends offsets, cut bool) error {
 	groups, err := h.listGroups(ctx)
 	if err != nil {
