@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,6 +15,8 @@ const (
 	// Of batches of burstBatchBytes, a connection's first is no burst yet, and two more fit into a window that knows no rate.
 	burstBatchBytes = 900_000
 	burstSentAtOnce = 3
+	// Three more fill the connection's backlog, and the rest stay in the socket.
+	burstReadAtOnce = 6
 )
 
 // addReplicatedTopic creates the topic a, whose partitions node 1 leads and node 2 follows.
@@ -27,13 +30,13 @@ func addReplicatedTopic(c *fake.Cluster) uuid.UUID {
 func TestOnlyABurstThatWaitsForFollowersIsHeldBack(t *testing.T) {
 	const batches = 8
 	for name, x := range map[string]struct {
-		topic      string
-		acks       int16
-		sentAtOnce int
+		topic                  string
+		acks                   int16
+		sentAtOnce, readAtOnce int
 	}{
-		"acks=all":     {"a", storage.AcksAll, burstSentAtOnce},
-		"acks=1":       {"a", storage.AcksLeader, batches},
-		"no followers": {"lone", storage.AcksAll, batches},
+		"acks=all":     {"a", storage.AcksAll, burstSentAtOnce, burstReadAtOnce},
+		"acks=1":       {"a", storage.AcksLeader, batches, batches},
+		"no followers": {"lone", storage.AcksAll, batches, batches},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := fake.NewCluster(1, 2)
@@ -45,10 +48,13 @@ func TestOnlyABurstThatWaitsForFollowersIsHeldBack(t *testing.T) {
 			records := batchOf(t, 1, burstBatchBytes, -1)
 			req := produce(9, x.topic, 0, records)
 			req.Acks = x.acks
-			for range batches {
-				burst.send(req)
-			}
-			awaitMetric(t, g, "chancery_gateway_append_queued_bytes", float64(batches*len(records)))
+			var sending sync.WaitGroup
+			sending.Go(func() {
+				for range batches {
+					burst.send(req)
+				}
+			})
+			awaitMetric(t, g, "chancery_gateway_append_queued_bytes", float64(x.readAtOnce*len(records)))
 			h.await(t, x.sentAtOnce)
 
 			other := dial(t, g)
@@ -63,6 +69,7 @@ func TestOnlyABurstThatWaitsForFollowersIsHeldBack(t *testing.T) {
 			if got := partOf(other.recv().(*kmsg.ProduceResponse)).BaseOffset; got != int64(x.sentAtOnce) {
 				t.Fatalf("another producer's record follows %d batches of the burst, want %d", got, x.sentAtOnce)
 			}
+			sending.Wait()
 			for offset := range batches + 1 {
 				if offset != x.sentAtOnce {
 					wantBaseOffsets(burst, int64(offset))
