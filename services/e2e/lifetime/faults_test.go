@@ -214,6 +214,36 @@ func damaging(suffixes ...string) func(*life, *topic, int) {
 	}
 }
 
+// damageSegment damages a segment's file. For every third number, a topic that was never tiered loses a replica's oldest segment instead.
+func (l *life) damageSegment(t *topic, n int) {
+	if n%3 != 0 || len(t.tieredAt) > 0 {
+		damaging(".log")(l, t, n)
+		return
+	}
+	s := l.primary
+	if l.skips(len(s.describe(t).Partitions[0].Replicas) < 3 || !l.mayDestroyACopy()) {
+		return
+	}
+	node := s.replica(t, n/3)
+	s.Stop(nodeName(node))
+	dir := filepath.Join(s.disk(node), s.stored(t)+"-0")
+	segments, _ := filepath.Glob(filepath.Join(dir, "*.log"))
+	if !l.skips(len(segments) < 2) {
+		l.t.Log("removed", strings.TrimPrefix(segments[0], s.Dir()))
+		files, _ := filepath.Glob(strings.TrimSuffix(segments[0], "log") + "*")
+		for _, file := range files {
+			l.must("remove a segment", os.Remove(file))
+		}
+	}
+	s.Restart(nodeName(node))
+	l.await(ruleEndless, "the replica to have its oldest segment again", func() error {
+		if _, err := os.Stat(filepath.Join(dir, "history-wanted")); err == nil {
+			return errors.New("it still lacks records")
+		}
+		return nil
+	})
+}
+
 // crashService kills a process other than a storage node under a writer, and starts it again.
 func (l *life) crashService(t *topic, n int) {
 	s := l.sites()[n%len(l.sites())]

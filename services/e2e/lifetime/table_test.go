@@ -101,7 +101,7 @@ func actions() []action {
 		{name: "pause-node", class: fault, run: absence((*site).pauseNode)},
 		{name: "fail-disk", class: fault, run: absence((*site).failDisk)},
 		{name: "lose-disk", class: fault, run: (*life).loseDisk},
-		{name: "damage-segment", class: fault, run: damaging(".log")},
+		{name: "damage-segment", class: fault, run: (*life).damageSegment},
 		{name: "damage-index", class: fault, run: damaging(".index", ".timeindex", ".txnindex")},
 		{name: "damage-snapshot", class: fault, run: damaging(".snapshot")},
 		{name: "damage-checkpoint", class: fault, run: damaging("leader-epoch-checkpoint", topicIDFile, "-offset-checkpoint")},
