@@ -34,8 +34,8 @@ func (l *Log) historyMarker() []byte {
 // then led, its followers would delete their copies too.
 //
 // A deletion first cuts the leader epochs, so epochs that begin before the first segment show a loss. After a crash they may only be stale.
-func (l *Log) markIfHistoryLost() error {
-	if l.reachesBack() || !l.tierUndecided() || len(l.epochs) == 0 {
+func (l *Log) markIfHistoryLost(epochsAreExact bool) error {
+	if !epochsAreExact || l.reachesBack() || !l.tierUndecided() || len(l.epochs) == 0 {
 		return nil
 	}
 	start := max(l.logStart, l.epochs[0].StartOffset)

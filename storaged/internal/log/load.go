@@ -96,10 +96,8 @@ func (l *Log) load(o *Options) error {
 	if len(remote) > 0 {
 		l.logStart = max(l.logStart, remote[0].StartOffset)
 	}
-	if clean && epochsKnown {
-		if err := l.markIfHistoryLost(); err != nil {
-			return err
-		}
+	if err := l.markIfHistoryLost(clean && epochsKnown); err != nil {
+		return err
 	}
 	l.logStart = l.loadedStart(epochsKnown)
 	l.historyInDoubt = l.copied() && l.logStart < l.segments[0].base

@@ -35,12 +35,9 @@ const (
 type letterForm int
 
 const (
-	// withCopy has the record's key and value, if the group asks for them.
-	withCopy letterForm = iota
-	// withCopyError has a header in their place that says why they are missing.
-	withCopyError
-	// bare lacks that header too.
-	bare
+	withCopy      letterForm = iota // It has the record's key and value, if the group asks for them.
+	withCopyError                   // It has a header in their place that says why they are missing.
+	bare                            // It lacks that header too.
 )
 
 // forwarding is how the next batch of dead letters is tried. Only the leader of the dead-letter topic knows what fits, because it
