@@ -44,6 +44,7 @@ func TestOnlyABurstThatWaitsForFollowersIsHeldBack(t *testing.T) {
 			c.AddTopic("lone", 1)
 			h := holdAppends(c.Node(1))
 			g := serve(t, c, nil)
+			t.Cleanup(h.open)
 			burst := dial(t, g)
 			records := batchOf(t, 1, burstBatchBytes, -1)
 			req := produce(9, x.topic, 0, records)

@@ -172,14 +172,19 @@ type hold struct {
 	mu      sync.Mutex
 	arrived chan struct{}
 	held    []func()
+	isOpen  bool
 }
 
 func holdAppends(n *fake.Node) *hold {
 	h := &hold{arrived: make(chan struct{}, 1000)}
 	n.Hold = func(finish func()) {
 		h.mu.Lock()
-		h.held = append(h.held, finish)
+		h.held = append(h.held, sync.OnceFunc(finish))
+		isOpen := h.isOpen
 		h.mu.Unlock()
+		if isOpen {
+			finish()
+		}
 		h.arrived <- struct{}{}
 	}
 	return h
@@ -194,6 +199,17 @@ func (h *hold) await(t *testing.T, n int) {
 		case <-time.After(limit):
 			t.Fatal("timed out waiting for an append")
 		}
+	}
+}
+
+// open finishes all appends, also later ones, so that the gateway of a failed test can stop.
+func (h *hold) open() {
+	h.mu.Lock()
+	h.isOpen = true
+	held := h.held
+	h.mu.Unlock()
+	for _, finish := range held {
+		finish()
 	}
 }
 
