@@ -387,6 +387,32 @@ func TestOldestSegmentsThatHaveDisappearedAreCopiedAgain(t *testing.T) {
 	}
 }
 
+func TestNoFollowerSkipsWhatItsLeaderHasLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newRottingCluster(t, nil)
+		c.elect(c.id, metadata.NoLeader, 1, 2)
+		c.stop(1)
+		c.stop(2)
+		if err := c.opened[1].MarkClean(c.epoch(1)); err != nil {
+			t.Fatal(err)
+		}
+		c.removeSegment(1, 0)
+		c.start(1)
+		c.elect(c.id, 1, 1)
+		synctest.Wait()
+		p := storage.FetchPartition{TopicID: c.id, CurrentLeaderEpoch: c.partition(c.id).LeaderEpoch, LastFetchedEpoch: -1, MaxBytes: 1 << 20}
+		req := &storage.FetchRequest{ReplicaID: 2, ReplicaEpoch: c.epoch(2), MaxBytes: 1 << 20, Partitions: []storage.FetchPartition{p}}
+		res, err := c.node(1).Fetch(t.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer res.Release()
+		if got := res.Partitions[0].Error; got != errcode.ReplicaNotAvailable {
+			t.Errorf("a follower's fetch of the lost records gets %v, want to be tried again", got)
+		}
+	})
+}
+
 // removeSegment deletes all files of one segment on a stopped node.
 func (c *rottingCluster) removeSegment(node int32, base int64) {
 	files, _ := filepath.Glob(filepath.Join(c.dirs[node], "a-0", fmt.Sprintf("%020d.*", base)))
