@@ -166,7 +166,7 @@ func (r *reversal) chooseTakenOver(ctx context.Context, s *session.Session) erro
 	return err
 }
 
-// freshRound waits until a link has read its source's topics and tenants anew, and returns that reading, which is called a round. A
+// freshRound waits until a link has read its source's topics and tenants again, and returns that reading, which is called a round. A
 // round that began before the call might not show a promotion that has just ended.
 func freshRound(ctx context.Context, s *session.Session, link string) (report.Round, error) {
 	began := time.Now()
