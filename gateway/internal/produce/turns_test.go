@@ -77,12 +77,14 @@ func TestAConnectionIsReadAheadOnlyAsFarAsItsPathIsFast(t *testing.T) {
 			var most int64
 			for range 64 {
 				conn.AwaitBacklog(t.Context())
+				synctest.Wait() // The answer that has made room counts as unanswered until its callback goes on.
 				most = max(most, unanswered.Add(mib)/mib)
 				answered.Add(1)
 				conn.backlogs.send(1, &outgoing{
 					conn: &conn, to: node, queue: queue, asked: fairqueue.Request{Bytes: mib}, nodeBytes: &unanswered,
 					req: &storage.AppendRequest{}, gone: func() bool { return false }, done: func(*storage.AppendResult) { answered.Done() },
 				})
+				synctest.Wait()
 			}
 			answered.Wait()
 			close(node.answers)
