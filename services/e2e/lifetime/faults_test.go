@@ -236,12 +236,6 @@ func (l *life) damageSegment(t *topic, n int) {
 		}
 	}
 	s.Restart(nodeName(node))
-	l.await(ruleEndless, "the replica to have its oldest segment again", func() error {
-		if _, err := os.Stat(filepath.Join(dir, "history-wanted")); err == nil {
-			return errors.New("it still lacks records")
-		}
-		return nil
-	})
 }
 
 // crashService kills a process other than a storage node under a writer, and starts it again.

@@ -4,51 +4,14 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // A log's history is the part before its first local segment. Local retention may have deleted it, or the replica may have skipped
-// it. Only the first is a reason to give it up when the topic ceases to be tiered. A log that was never tiered has a history if the files
-// of its oldest segments have disappeared.
+// it. Only the first is a reason to give it up when the topic ceases to be tiered.
 
-// historyMarkerName is a file in the directory of a log whose history counts even if the topic is not tiered. Kafka ignores it. It is
-// empty, or has lostHistory if the history is not in the remote tier either.
-const (
-	historyMarkerName = "history-wanted"
-	lostHistory       = "lost\n"
-)
-
-// HistoryLost reports whether the history is missing because its files have disappeared. It is safe for concurrent use.
-func (l *Log) HistoryLost() bool { return l.historyLost.Load() }
-
-// historyMarker returns the marker's contents.
-func (l *Log) historyMarker() []byte {
-	if l.HistoryLost() {
-		return []byte(lostHistory)
-	}
-	return nil
-}
-
-// markIfHistoryLost keeps the start of a cleanly closed log whose oldest segments are gone. If that log started at its first segment and
-// then led, its followers would delete their copies too.
-//
-// A deletion first cuts the leader epochs, so epochs that begin before the first segment show a loss. After a crash they may only be stale.
-func (l *Log) markIfHistoryLost(epochsAreExact bool) error {
-	if !epochsAreExact || l.reachesBack() || !l.tierUndecided() || len(l.epochs) == 0 {
-		return nil
-	}
-	start := max(l.logStart, l.epochs[0].StartOffset)
-	if start >= l.segments[0].base {
-		return nil
-	}
-	l.logger.Warn("the log's oldest segments are missing, and are copied from another replica if one has them", "from", start, "to", l.segments[0].base)
-	l.historyLost.Store(true)
-	if err := l.markHistory(); !vfs.IsFull(err) { // Mend writes the marker once there is room.
-		return err
-	}
-	return nil
-}
+// historyMarkerName is an empty file in the directory of a log whose history counts even if the topic is not tiered. Kafka ignores it.
+const historyMarkerName = "history-wanted"
 
 // reachesBack reports whether the log may start before its first segment. Writer only.
 func (l *Log) reachesBack() bool { return l.tiered() || l.historyMarked }
@@ -73,7 +36,7 @@ func (l *Log) markHistory() error {
 		return nil
 	}
 	l.historyMarked = true
-	return l.dir.store(historyMarkerName, l.historyMarker())
+	return l.dir.store(historyMarkerName, nil)
 }
 
 // unmarkHistory records that nothing before the first segment is wanted.
@@ -83,7 +46,6 @@ func (l *Log) unmarkHistory() error {
 		return nil
 	}
 	l.historyMarked = false
-	l.historyLost.Store(false)
 	if !l.tiered() { // The copy of the epochs would stand in for the marker.
 		if err := l.dir.remove(epochCopyName); err != nil {
 			return err

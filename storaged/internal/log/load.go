@@ -52,12 +52,14 @@ func (l *Log) load(o *Options) error {
 	// Only a log with remote records gets a copy of its epochs. If its topic is no longer tiered, and nobody has asked to delete those
 	// records, the metadata may have been restored from an older backup. The log then keeps its start, as with the marker.
 	l.historyMarked = has(historyMarkerName) || (has(epochCopyName) && l.tierUndecided())
-	l.historyLost.Store(has(historyMarkerName) && l.dir.holds(historyMarkerName, []byte(lostHistory)))
 	if err := l.findSegments(entries); err != nil {
 		return err
 	}
 	epochsKnown, err := l.loadEpochs()
 	if err != nil {
+		return err
+	}
+	if err := l.markMissingStart(o); err != nil {
 		return err
 	}
 	if len(l.segments) == 0 && o.MayHaveLost {
@@ -95,9 +97,6 @@ func (l *Log) load(o *Options) error {
 	}
 	if len(remote) > 0 {
 		l.logStart = max(l.logStart, remote[0].StartOffset)
-	}
-	if err := l.markIfHistoryLost(clean && epochsKnown); err != nil {
-		return err
 	}
 	l.logStart = l.loadedStart(epochsKnown)
 	l.historyInDoubt = l.copied() && l.logStart < l.segments[0].base

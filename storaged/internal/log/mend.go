@@ -35,7 +35,7 @@ func (l *Log) sideFiles() (files []sideFile) {
 	add(len(written) > 0, epochCheckpointName, written.Encode())
 	add(len(written) > 0 && l.logStart < l.segments[0].base, epochCopyName, written.Encode())
 	add(l.purges.Last().Below > 0, purgedName, l.purges.Last().encode())
-	add(l.historyMarked, historyMarkerName, l.historyMarker())
+	add(l.historyMarked, historyMarkerName, nil)
 	add(l.losses.Lost(), lostMarkerName, l.losses.encode())
 	add(l.losses.LostAll(), lostAllMarkerName, nil)
 	for _, offset := range l.snapshots.written() {

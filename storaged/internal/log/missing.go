@@ -6,17 +6,65 @@ import (
 	"strings"
 )
 
-// markMissingSegments puts an empty file in the place of each segment whose records are gone while its offset index is still there,
+// placeholder is the contents of a file that stands for missing records. It is shorter than a batch, so it is damage in any log. An empty
+// file could be the cleaner's work.
+const placeholder = "The records of this segment are missing.\n"
+
+// writePlaceholder stands in for the records from an offset up to the segment next. It takes that segment's age, so that it does not hold
+// retention up.
+func (l *Log) writePlaceholder(base, next int64) error {
+	following, err := l.dir.fs.Stat(segmentPath(l.dir.path, next, logSuffix))
+	if err != nil {
+		return err
+	}
+	path := segmentPath(l.dir.path, base, logSuffix)
+	if err := writeSynced(l.dir.fs, path, []byte(placeholder)); err != nil {
+		return err
+	}
+	l.doubted = append(l.doubted, base)
+	return l.dir.fs.Chtimes(path, following.ModTime())
+}
+
+// markMissingStart puts one damaged segment in the place of the oldest ones, if all their files have disappeared since a clean shutdown.
+// Without it, the log would start at its first segment, and once it led, its followers would delete their copies too.
+//
+// Both the checkpoint and the leader epochs must show the earlier start, because a full disk delays the write of either. After a
+// crash both may be stale. A log that may have a remote part starts before its first segment anyway.
+func (l *Log) markMissingStart(o *Options) error {
+	if !o.CleanShutdown || !o.HasLogStartOffset || len(l.segments) == 0 || len(l.epochs) == 0 || l.reachesBack() || !l.tierUndecided() {
+		return nil
+	}
+	start := max(l.logStart, l.epochs[0].StartOffset)
+	first := l.segments[0]
+	if start >= first.base {
+		return nil
+	}
+	l.logger.Warn("the log's oldest segments are missing", "from", start, "to", first.base)
+	for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
+		if err := writeSynced(l.dir.fs, segmentPath(l.dir.path, start, suffix), nil); err != nil {
+			return err
+		}
+	}
+	if err := l.writePlaceholder(start, first.base); err != nil {
+		return err
+	}
+	s := newSegment(l.dir.path, start, first.created)
+	s.size = int64(len(placeholder))
+	l.segments = slices.Insert(l.segments, 0, s)
+	return l.dir.sync()
+}
+
+// markMissingSegments puts a placeholder in the place of each segment whose records are gone while its offset index is still there,
 // and reports whether there were any. The segment then counts as damaged. Without that, a lost first segment would move the log
 // start offset, which the other replicas would follow. Only segments that end by the offset durable count: crash recovery would
 // take a later one for the end of the log.
 func (l *Log) markMissingSegments(entries []os.DirEntry, durable int64) (found bool, err error) {
 	names := map[string]bool{}
-	last := int64(-1)
+	var bases []int64 // in order, like the entries
 	for _, e := range entries {
 		names[e.Name()] = true
 		if base, suffix, ok := parseSegmentName(e.Name()); ok && suffix == logSuffix && base <= durable {
-			last = max(last, base)
+			bases = append(bases, base)
 		}
 	}
 	if slices.ContainsFunc(entries, isSwap) {
@@ -25,16 +73,16 @@ func (l *Log) markMissingSegments(entries []os.DirEntry, durable int64) (found b
 	for _, e := range entries {
 		base, suffix, ok := parseSegmentName(e.Name())
 		name := strings.TrimSuffix(e.Name(), suffix) + logSuffix
+		next, _ := slices.BinarySearch(bases, base)
 		// A deletion renames the records first.
-		if !ok || suffix != indexSuffix || base >= last || names[name] || names[name+deletedSuffix] {
+		if !ok || suffix != indexSuffix || next == len(bases) || names[name] || names[name+deletedSuffix] {
 			continue
 		}
 		l.logger.Warn("a segment's file is missing", "file", name)
-		if err := writeSynced(l.dir.fs, segmentPath(l.dir.path, base, logSuffix), nil); err != nil {
+		if err := l.writePlaceholder(base, bases[next]); err != nil {
 			return false, err
 		}
 		found = true
-		l.doubted = append(l.doubted, base)
 	}
 	return found, nil
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // Restore repairs closed segments. It writes new ones from batches that come from this log, another replica or the remote tier, and
-// swaps them in as the cleaner does. The new segments begin where the old ones did.
+// swaps them in as the cleaner does. The new segments begin where the old ones did, and a placeholder may become several.
 //
 // It belongs to one goroutine, except that the log's writer calls Commit while that goroutine waits.
 type Restore struct {
@@ -172,16 +172,31 @@ func (r *Restore) append(batch header) error {
 	if end := r.cleaning.sources[r.source].End; batch.NextOffset() > end {
 		return fmt.Errorf("the batch of offsets %d to %d reaches beyond its segment, which ends at %d", batch.BaseOffset(), batch.LastOffset(), end)
 	}
-	if !r.current.Fits(len(batch), batch.LastOffset()) {
-		if err := r.roll(r.next); err != nil {
-			return err
-		}
+	if err := r.makeRoom(batch); err != nil {
+		return err
 	}
 	if end, isMarker := r.transactions.take(batch); isMarker {
 		r.indexMarker(end)
 	}
 	r.next = batch.NextOffset()
 	return r.current.Append(batch)
+}
+
+// makeRoom begins another segment if a batch does not belong in the current one.
+func (r *Restore) makeRoom(batch header) (err error) {
+	c := r.cleaning
+	if r.current.Base == c.all[0].base && r.current.size == 0 && batch.BaseOffset() < r.current.Base {
+		// A placeholder begins at the log start offset, which DeleteRecords may have put inside a batch.
+		c.Discard()
+		r.current, err = c.NewSegment(batch.BaseOffset(), recoverBuffer)
+		return err
+	}
+	isPlaceholder := c.sources[r.source].SizeBytes == int64(len(placeholder))
+	isFull := r.current.size > 0 && r.current.size+int64(len(batch)) > int64(c.config.SegmentBytes)
+	if isPlaceholder && isFull || !r.current.Fits(len(batch), batch.LastOffset()) {
+		return r.roll(r.next)
+	}
+	return nil
 }
 
 // indexMarker adds a marker's entry to the new transaction index, if it needs one. It keeps the old index's entry wherever that fits

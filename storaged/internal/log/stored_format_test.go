@@ -18,7 +18,6 @@ func TestStoredNames(t *testing.T) {
 	for want, got := range map[string]string{
 		"leader-epoch-copy":  epochCopyName,
 		"history-wanted":     historyMarkerName,
-		"lost\n":             lostHistory,
 		"replica-lost":       lostMarkerName,
 		"records-lost":       lostAllMarkerName,
 		"purged-offset":      purgedName,

@@ -157,8 +157,14 @@ func (d *Dir) works() bool { return d.failure.Load() == nil }
 func (d *Dir) Fail(err error) bool { return d.failure.CompareAndSwap(nil, &err) }
 
 // Checkpointed returns what was checkpointed for a replica when the directory was opened; 0 where nothing was.
-func (d *Dir) Checkpointed(r kafka.TopicPartition) (highWatermark, recoveryPoint, logStart int64) {
-	return d.checkpoints[HighWatermarkFile][r], d.checkpoints[RecoveryPointFile][r], d.checkpoints[LogStartFile][r]
+func (d *Dir) Checkpointed(r kafka.TopicPartition) (highWatermark, recoveryPoint int64) {
+	return d.checkpoints[HighWatermarkFile][r], d.checkpoints[RecoveryPointFile][r]
+}
+
+// LogStart returns the start that was checkpointed for a replica when the directory was opened.
+func (d *Dir) LogStart(r kafka.TopicPartition) (offset int64, ok bool) {
+	offset, ok = d.checkpoints[LogStartFile][r]
+	return offset, ok
 }
 
 // CleanedTo is the offset up to which a replica's log was clean when the directory was opened; 0 when it never was.

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -351,64 +352,106 @@ func TestAShortFollowerOfAStaleLeaderReportsTheLoss(t *testing.T) {
 	})
 }
 
-func TestOldestSegmentsThatHaveDisappearedAreCopiedAgain(t *testing.T) {
+// loseOldestSegments stops a node cleanly, and starts it without the segments that begin before an offset.
+func (c *rottingCluster) loseOldestSegments(node int32, before int64) {
+	c.stop(node)
+	if err := c.opened[node].MarkClean(c.epoch(node)); err != nil {
+		c.t.Fatal(err)
+	}
+	files, _ := filepath.Glob(filepath.Join(c.dirs[node], "a-0", "0*"))
+	for _, name := range files {
+		if filepath.Base(name) < fmt.Sprintf("%020d", before) && os.Remove(name) != nil {
+			c.t.Fatalf("cannot remove %s", name)
+		}
+	}
+	c.start(node)
+	synctest.Wait()
+}
+
+func TestOldestSegmentsThatHaveDisappearedAreRestored(t *testing.T) {
 	for name, tt := range map[string]struct {
-		damaged []int32
-		leader  int32
-		start   int64
-	}{
-		"on the leader": {[]int32{1}, 1, 0}, "on a follower": {[]int32{1}, 2, 0}, "on all replicas": {[]int32{1, 2}, 1, 4},
-	} {
+		leader int32
+		policy string
+	}{"on the leader": {1, "delete"}, "on a follower": {2, "delete"}, "of a table": {1, "compact"}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newRottingCluster(t, nil)
+				c := newRottingCluster(t, map[string]string{"log.cleaner.enable": "false"})
+				c.configure(metadata.ResourceTopic, "a", "cleanup.policy", tt.policy)
 				c.elect(c.id, metadata.NoLeader, 1, 2)
-				for _, id := range tt.damaged {
-					c.stop(id)
-					if err := c.opened[id].MarkClean(c.epoch(id)); err != nil {
-						t.Fatal(err)
-					}
-					c.removeSegment(id, 0)
-					c.start(id)
-					synctest.Wait()
-					c.stop(id) // The next start goes by the marker.
-					c.start(id)
-				}
+				c.stop(2)
+				c.loseOldestSegments(1, 8)
+				c.stop(1) // A crash before the repair.
+				c.start(1)
+				c.start(2)
 				c.elect(c.id, tt.leader, 1, 2)
-				pass(time.Minute)
-				for _, id := range []int32{1, 2} {
-					l := c.replica(id).Log()
-					if l.LogStartOffset() != tt.start || l.LocalLogStartOffset() != tt.start || l.HistoryLost() {
-						t.Errorf("node %d starts at %d, and on its disk at %d; want %d", id, l.LogStartOffset(), l.LocalLogStartOffset(), tt.start)
-					}
-				}
+				pass(2 * time.Minute)
+				c.await(1, c.written)
+				c.await(2, c.written)
 			})
 		})
 	}
 }
 
-func TestNoFollowerSkipsWhatItsLeaderHasLost(t *testing.T) {
+func TestOldestSegmentsThatNoReplicaHasAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newRottingCluster(t, nil)
+		c.elect(c.id, metadata.NoLeader, 1, 2)
+		c.loseOldestSegments(1, 8)
+		c.loseOldestSegments(2, 5)
+		c.elect(c.id, 1, 1, 2)
+		pass(time.Minute)
+		found := c.node(1).Replicas().Damage()
+		if want := (scrub.Range{EndOffset: 5}); len(found) != 1 || found[0].Range != want || !found[0].NoCopy {
+			t.Fatalf("the leader reports %+v, want no copy of %+v", found, want)
+		}
+		c.configure(metadata.ResourceBroker, "", "log.accepted.losses", "a:0:0-4")
+		pass(time.Minute)
+		c.await(1, c.written[5:])
+		c.await(2, c.written[5:])
+	})
+}
+
+func TestMissingSegmentsAreRestoredFromTheMiddleOfABatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &rottingCluster{cluster: newCluster(t, 2, nil), t: t}
+		c.id = c.topic("a", 1, 1, 2)
+		c.configure(metadata.ResourceTopic, "a", "segment.bytes", "1048576")
+		large := strings.Repeat("x", 300_000)
+		for range 4 {
+			produce(c.node(1), appendRequest(c.id, storage.AcksAll, batch(large, large)))
+		}
+		r := c.replica(1)
+		if err := r.Write(func() error { return r.Log().SetLogStartOffset(1) }); err != nil {
+			t.Fatal(err)
+		}
+		c.elect(c.id, metadata.NoLeader, 1, 2)
+		c.loseOldestSegments(1, 6)
+		c.elect(c.id, 1, 1, 2)
+		pass(time.Minute)
+		var bases []int64
+		for _, s := range c.replica(1).Log().Segments() {
+			bases = append(bases, s.BaseOffset)
+		}
+		if want := []int64{0, 2, 4, 6}; !slices.Equal(bases, want) || c.replica(1).Log().LogStartOffset() != 1 || len(c.read(1, 1)) != 8 {
+			t.Errorf("the segments begin at %v, the log at %d; want %v and 1, and all records", bases, c.replica(1).Log().LogStartOffset(), want)
+		}
+	})
+}
+
+func TestSegmentsThatALogHasDeletedAreNotMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newRottingCluster(t, nil)
 		c.elect(c.id, metadata.NoLeader, 1, 2)
 		c.stop(1)
-		c.stop(2)
-		if err := c.opened[1].MarkClean(c.epoch(1)); err != nil {
-			t.Fatal(err)
-		}
+		// Release 1.1 leaves this if it deletes on a full disk: the old leader epochs, and no entry for the start.
 		c.removeSegment(1, 0)
-		c.start(1)
-		c.elect(c.id, 1, 1)
-		synctest.Wait()
-		p := storage.FetchPartition{TopicID: c.id, CurrentLeaderEpoch: c.partition(c.id).LeaderEpoch, LastFetchedEpoch: -1, MaxBytes: 1 << 20}
-		req := &storage.FetchRequest{ReplicaID: 2, ReplicaEpoch: c.epoch(2), MaxBytes: 1 << 20, Partitions: []storage.FetchPartition{p}}
-		res, err := c.node(1).Fetch(t.Context(), req)
-		if err != nil {
+		if err := errors.Join(os.Remove(filepath.Join(c.dirs[1], logdir.LogStartFile)), c.opened[1].MarkClean(c.epoch(1))); err != nil {
 			t.Fatal(err)
 		}
-		defer res.Release()
-		if got := res.Partitions[0].Error; got != errcode.ReplicaNotAvailable {
-			t.Errorf("a follower's fetch of the lost records gets %v, want to be tried again", got)
+		c.start(1)
+		synctest.Wait()
+		if start := c.replica(1).Log().LogStartOffset(); start != 4 {
+			t.Errorf("the log starts at %d, want 4", start)
 		}
 	})
 }

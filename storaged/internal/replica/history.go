@@ -38,8 +38,8 @@ func (r *Replica) LocalRetention() (maxMs, maxBytes int64) {
 	return r.Log().Config().LocalRetention()
 }
 
-// GiveUpHistory moves a leader's log start up to an offset below which nothing is wanted, or nothing is left.
-func (r *Replica) GiveUpHistory(leaderEpoch int32, start int64, reason string) error {
+// GiveUpHistory moves a leader's log start up to an offset below which nothing is within local retention.
+func (r *Replica) GiveUpHistory(leaderEpoch int32, start int64) error {
 	return r.Write(func() error {
 		if v := r.View(); !v.Leads() || v.LeaderEpoch != leaderEpoch || !r.LacksHistory() {
 			return log.ErrCleaningAborted
@@ -47,7 +47,8 @@ func (r *Replica) GiveUpHistory(leaderEpoch int32, start int64, reason string) e
 		if start <= r.machine.LogStart() {
 			return nil
 		}
-		r.env.Logger.Info("discarding the oldest records", "reason", reason, "partition", r.String(), "from", r.machine.LogStart(), "to", start)
+		r.env.Logger.Info("discarding the records that are past local retention, because the topic is no longer tiered",
+			"partition", r.String(), "from", r.machine.LogStart(), "to", start)
 		if err := r.Log().SetLogStartOffset(start); err != nil {
 			return fmt.Errorf("move log start to %d: %w", start, err)
 		}

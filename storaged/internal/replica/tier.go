@@ -21,10 +21,6 @@ func (r *Replica) Tiered() bool { return r.tiered.Load() }
 // movedToTier answers a fetch for an offset that is no longer local: a consumer reads it from the remote tier, and a follower
 // restarts at the local log start.
 func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartition, v *View, res *storage.FetchPartitionResult) storage.FetchPartitionResult {
-	if req.ReplicaID >= 0 && r.Log().HistoryLost() {
-		// No store has these records. A follower that skipped them could replace the last replica that does, so it waits for the refill.
-		return FailedFetch(p, errcode.ReplicaNotAvailable, v.CurrentLeader())
-	}
 	if req.ReplicaID >= 0 {
 		// The follower will drop its log and copy anew. The log notes that, so that the cleaner keeps the tombstones that the follower
 		// needs.

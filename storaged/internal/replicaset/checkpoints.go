@@ -43,10 +43,8 @@ func (c *checkpoints) init() {
 		return r.Log().RecoveryPoint(), true
 	}}
 	c.logStarts = checkpoint{file: logdir.LogStartFile, offset: func(r *replica.Replica) (int64, bool) {
-		start := r.Log().LogStartOffset()
-		segments := r.Log().Segments()
-		// A tiered log's first segment does not tell its start, should the leader epochs be damaged.
-		return start, len(segments) == 0 || start != segments[0].BaseOffset || r.Tiered() && start > 0
+		// Unlike in Kafka, every log has an entry. It shows that the oldest segments have disappeared, and where a tiered log starts.
+		return r.Log().LogStartOffset(), true
 	}}
 	c.cleanerOffsets = checkpoint{file: logdir.CleanerFile, offset: func(r *replica.Replica) (int64, bool) {
 		offset := r.Log().CleanedTo()

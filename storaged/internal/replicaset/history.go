@@ -25,7 +25,7 @@ const refillBackoff = 10 * time.Second
 var errNoTiering = errors.New("this node knows no tiering service")
 
 // refills gives replicas their history back: the records that they have skipped while their topic was tiered, and need once it no longer
-// is, or whose files have disappeared. It completes one replica at a time. One task owns it.
+// is. It completes one replica at a time. One task owns it.
 type refills struct {
 	set      *Set
 	failedAt map[*replica.Replica]time.Time
@@ -46,7 +46,8 @@ func (f *refills) run() {
 		var err error
 		if onDisk(r.Dir(), func() { err = s.refill(r) }) && err != nil && s.Running() {
 			f.failedAt[r] = time.Now()
-			s.o.Logger.Warn("cannot fetch the oldest records, which a replica has skipped or lost; will try again", "partition", r.String(), "error", err)
+			s.o.Logger.Warn("cannot fetch the records that a replica skipped while its topic was tiered; will try again",
+				"partition", r.String(), "error", err)
 		}
 	}
 }
@@ -55,8 +56,6 @@ func (f *refills) run() {
 func (s *Set) refill(r *replica.Replica) error {
 	var err error
 	switch v := r.View(); {
-	case v.Leads() && r.Log().HistoryLost():
-		err = s.refillLost(s.ctx, r, v)
 	case v.Leads() && !r.Log().Config().RemoteLogDeleteOnDisable:
 		// The objects stay, and consumers read them.
 	case v.Leads():
@@ -81,12 +80,17 @@ func (s *Set) refillLeader(ctx context.Context, r *replica.Replica, v *replica.V
 	tier := scrub.Copy{Name: tierName, Read: func(ctx context.Context, start, end int64) (scrub.Chunk, error) {
 		return s.readTier(ctx, r, start, end)
 	}}
+	e := refill.Evidence{KeptFrom: v.LocalStart, Copies: append(s.copiesOf(r), tier)}
 	// A replica that is out of sync may have the last copy, so the store's answer alone gives nothing up.
-	keptFrom, err := s.keptFrom(ctx, r, v)
-	if err != nil {
-		return err
+	for _, id := range v.Replicas {
+		d, err := s.describePeer(ctx, id, k, math.MaxInt64)
+		if err != nil {
+			return fmt.Errorf("describe the log on node %d: %w", id, err)
+		}
+		if d.GetLocalLogStartOffset() < d.GetLogEndOffset() {
+			e.KeptFrom = min(e.KeptFrom, d.GetLocalLogStartOffset())
+		}
 	}
-	e := refill.Evidence{KeptFrom: keptFrom, Copies: append(s.copiesOf(r), tier)}
 	e.FirstSince = func(ctx context.Context, timestampMs int64) (int64, error) {
 		if s.o.Tiering == nil {
 			return 0, errNoTiering
@@ -109,40 +113,10 @@ func (s *Set) refillLeader(ctx context.Context, r *replica.Replica, v *replica.V
 	if err != nil {
 		return err
 	}
-	if err := r.GiveUpHistory(v.LeaderEpoch, start, "they are past local retention, and the topic is no longer tiered"); err != nil {
+	if err := r.GiveUpHistory(v.LeaderEpoch, start); err != nil {
 		return err
 	}
 	return refill.Fill(ctx, r, e.Copies)
-}
-
-// refillLost fetches the oldest records of a leader whose files have disappeared, and gives up those that no replica has.
-func (s *Set) refillLost(ctx context.Context, r *replica.Replica, v *replica.View) error {
-	if err := refill.Fill(ctx, r, s.copiesOf(r)); !errors.Is(err, refill.ErrNoCopy) {
-		return err
-	}
-	start, err := s.keptFrom(ctx, r, v)
-	if err != nil {
-		return err
-	}
-	if err := r.GiveUpHistory(v.LeaderEpoch, start, "their files have disappeared, and no replica has them"); err != nil {
-		return err
-	}
-	return refill.Fill(ctx, r, s.copiesOf(r))
-}
-
-// keptFrom returns the first offset that any replica has on its disk. It fails unless all of them answer.
-func (s *Set) keptFrom(ctx context.Context, r *replica.Replica, v *replica.View) (int64, error) {
-	first := v.LocalStart
-	for _, id := range v.Replicas {
-		d, err := s.describePeer(ctx, id, r.Key(), math.MaxInt64)
-		if err != nil {
-			return 0, fmt.Errorf("describe the log on node %d: %w", id, err)
-		}
-		if d.GetLocalLogStartOffset() < d.GetLogEndOffset() {
-			first = min(first, d.GetLocalLogStartOffset())
-		}
-	}
-	return first, nil
 }
 
 // describePeer describes a replica in any role, with its segments that end after an offset.
