@@ -59,7 +59,7 @@ func (l *Log) load(o *Options) error {
 	if err != nil {
 		return err
 	}
-	if err := l.markMissingStart(o); err != nil {
+	if err := l.markMissingStart(o.FirstSegment); err != nil {
 		return err
 	}
 	if len(l.segments) == 0 && o.MayHaveLost {
@@ -264,6 +264,9 @@ func (l *Log) loadEpochs() (bool, error) {
 func (l *Log) rebuildEpochs(remote leaderepoch.History) error {
 	l.epochs = remote
 	for _, s := range l.segments {
+		if isPlaceholder(s.size) {
+			continue
+		}
 		err := l.eachHeader(s, 0, func(h header, _ int64) error {
 			if h.LeaderEpoch() > l.epochs.Latest() {
 				l.epochs.Assign(h.LeaderEpoch(), h.BaseOffset())
@@ -374,6 +377,9 @@ func (l *Log) replayProducers(to int64) error {
 	}
 	for i := max(0, l.segmentAt(from)); i < len(l.segments) && l.segments[i].base < to; i++ {
 		s := l.segments[i]
+		if isPlaceholder(s.size) {
+			continue
+		}
 		err := l.eachHeader(s, 0, func(h header, position int64) error {
 			if h.LastOffset() < from || h.BaseOffset() >= to || !h.HasProducerID() {
 				return nil

@@ -61,8 +61,8 @@ type Options struct {
 	LogStartOffset int64
 	HighWatermark  int64
 	RecoveryPoint  int64
-	// HasLogStartOffset means that there is one for LogStartOffset. Kafka and release 1.1 write none for a log that starts at its first segment.
-	HasLogStartOffset bool
+	// FirstSegment is the base offset of the first segment at the clean shutdown; nil if that is not known.
+	FirstSegment *int64
 	// CleanedTo is from the cleaner's checkpoint; 0 when there is none.
 	CleanedTo int64
 	// CleanShutdown means that the log was closed cleanly and needs no recovery.
@@ -177,6 +177,7 @@ type Log struct {
 	// historyInDoubt means that the log already had a history when it was opened. Local retention may have deleted those records, or
 	// an older release, which wrote no marker, may have skipped them.
 	historyMarked, historyInDoubt bool
+	historyLost                   atomic.Bool
 
 	losses  Losses
 	purges  Purges

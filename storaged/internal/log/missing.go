@@ -10,6 +10,9 @@ import (
 // file could be the cleaner's work.
 const placeholder = "The records of this segment are missing.\n"
 
+// isPlaceholder reports whether a segment has no batch to replay. Its log must open all the same, so that it can be repaired.
+func isPlaceholder(segmentBytes int64) bool { return segmentBytes == int64(len(placeholder)) }
+
 // writePlaceholder stands in for the records from an offset up to the segment next. It takes that segment's age, so that it does not hold
 // retention up.
 func (l *Log) writePlaceholder(base, next int64) error {
@@ -26,19 +29,13 @@ func (l *Log) writePlaceholder(base, next int64) error {
 }
 
 // markMissingStart puts one damaged segment in the place of the oldest ones, if all their files have disappeared since a clean shutdown.
-// Without it, the log would start at its first segment, and once it led, its followers would delete their copies too.
-//
-// Both the checkpoint and the leader epochs must show the earlier start, because a full disk delays the write of either. After a
-// crash both may be stale. A log that may have a remote part starts before its first segment anyway.
-func (l *Log) markMissingStart(o *Options) error {
-	if !o.CleanShutdown || !o.HasLogStartOffset || len(l.segments) == 0 || len(l.epochs) == 0 || l.reachesBack() || !l.tierUndecided() {
+// Without it, the log would start later, or take those records for remote ones. Once it led, its followers would delete their copies too.
+func (l *Log) markMissingStart(firstAtShutdown *int64) error {
+	if firstAtShutdown == nil || len(l.segments) == 0 || *firstAtShutdown >= l.segments[0].base {
 		return nil
 	}
-	start := max(l.logStart, l.epochs[0].StartOffset)
+	start := *firstAtShutdown
 	first := l.segments[0]
-	if start >= first.base {
-		return nil
-	}
 	l.logger.Warn("the log's oldest segments are missing", "from", start, "to", first.base)
 	for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
 		if err := writeSynced(l.dir.fs, segmentPath(l.dir.path, start, suffix), nil); err != nil {

@@ -183,17 +183,10 @@ func (r *Restore) append(batch header) error {
 }
 
 // makeRoom begins another segment if a batch does not belong in the current one.
-func (r *Restore) makeRoom(batch header) (err error) {
+func (r *Restore) makeRoom(batch header) error {
 	c := r.cleaning
-	if r.current.Base == c.all[0].base && r.current.size == 0 && batch.BaseOffset() < r.current.Base {
-		// A placeholder begins at the log start offset, which DeleteRecords may have put inside a batch.
-		c.Discard()
-		r.current, err = c.NewSegment(batch.BaseOffset(), recoverBuffer)
-		return err
-	}
-	isPlaceholder := c.sources[r.source].SizeBytes == int64(len(placeholder))
 	isFull := r.current.size > 0 && r.current.size+int64(len(batch)) > int64(c.config.SegmentBytes)
-	if isPlaceholder && isFull || !r.current.Fits(len(batch), batch.LastOffset()) {
+	if isPlaceholder(c.sources[r.source].SizeBytes) && isFull || !r.current.Fits(len(batch), batch.LastOffset()) {
 		return r.roll(r.next)
 	}
 	return nil

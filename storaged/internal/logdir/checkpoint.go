@@ -22,6 +22,9 @@ const (
 	RecoveryPointFile = "recovery-point-offset-checkpoint"
 	LogStartFile      = "log-start-offset-checkpoint"
 	CleanerFile       = "cleaner-offset-checkpoint"
+	// FirstSegmentFile has the base offset of each log's first segment. It counts only if the marker of a clean shutdown says so, because
+	// Kafka and release 1.1 leave it as it is.
+	FirstSegmentFile = "first-segment-checkpoint"
 )
 
 // checkpointVersion is the first line of every checkpoint.

@@ -36,7 +36,7 @@ func TestADamagedCheckpointIsRightOrIgnored(t *testing.T) {
 	eachFlip(t, path, func(damaged []byte) {
 		d, _, err := openDir(dir, 1)
 		defer d.unlock()
-		if start, _ := d.LogStart(name); err != nil || start != 0 && start != 40 || d.Intact(LogStartFile, 1) {
+		if _, _, start := d.Checkpointed(name); err != nil || start != 0 && start != 40 || d.Intact(LogStartFile, 1) {
 			t.Fatalf("%q gives the log start %d and %v; want 40 or none, no error, and the damage found", damaged, start, err)
 		}
 	})

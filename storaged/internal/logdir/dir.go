@@ -38,6 +38,8 @@ type Dir struct {
 	failure atomic.Pointer[error]
 	// replicas is how many replicas live here, for placement.
 	replicas atomic.Int64
+	// wroteFirstSegments is set once this run has written FirstSegmentFile, which it does only when its logs are closed.
+	wroteFirstSegments atomic.Bool
 
 	// checkpoints are those from when the directory was opened, by the names of their files.
 	checkpoints map[string]Offsets
@@ -88,11 +90,17 @@ func (d *Dir) open(nodeID int32) (meta, error) {
 		return m, fmt.Errorf("the disk is full: %d bytes are free, and a new log directory takes at least %d; grow the volume or delete other files "+
 			"(docs/runbooks/disk-full.md)", free, minStartBytes)
 	}
-	d.epoch, d.clean, err = takeCleanShutdown(d.path)
+	var marker cleanShutdown
+	marker, d.clean, err = takeCleanShutdown(d.path)
+	d.epoch = marker.BrokerEpoch
 	if err != nil {
 		return m, err
 	}
-	for _, name := range []string{HighWatermarkFile, RecoveryPointFile, LogStartFile, CleanerFile} {
+	names := []string{HighWatermarkFile, RecoveryPointFile, LogStartFile, CleanerFile}
+	if marker.HasFirstSegments {
+		names = append(names, FirstSegmentFile)
+	}
+	for _, name := range names {
 		d.checkpoints[name], err = ReadOffsets(d.file(name))
 		if d.ignoreDamage(err) != nil {
 			return m, err
@@ -157,14 +165,16 @@ func (d *Dir) works() bool { return d.failure.Load() == nil }
 func (d *Dir) Fail(err error) bool { return d.failure.CompareAndSwap(nil, &err) }
 
 // Checkpointed returns what was checkpointed for a replica when the directory was opened; 0 where nothing was.
-func (d *Dir) Checkpointed(r kafka.TopicPartition) (highWatermark, recoveryPoint int64) {
-	return d.checkpoints[HighWatermarkFile][r], d.checkpoints[RecoveryPointFile][r]
+func (d *Dir) Checkpointed(r kafka.TopicPartition) (highWatermark, recoveryPoint, logStart int64) {
+	return d.checkpoints[HighWatermarkFile][r], d.checkpoints[RecoveryPointFile][r], d.checkpoints[LogStartFile][r]
 }
 
-// LogStart returns the start that was checkpointed for a replica when the directory was opened.
-func (d *Dir) LogStart(r kafka.TopicPartition) (offset int64, ok bool) {
-	offset, ok = d.checkpoints[LogStartFile][r]
-	return offset, ok
+// FirstSegment returns the base offset of a replica's first segment at the last shutdown; nil unless that was clean, and has stored it.
+func (d *Dir) FirstSegment(r kafka.TopicPartition) *int64 {
+	if base, ok := d.checkpoints[FirstSegmentFile][r]; ok {
+		return &base
+	}
+	return nil
 }
 
 // CleanedTo is the offset up to which a replica's log was clean when the directory was opened; 0 when it never was.
@@ -182,7 +192,11 @@ func (d *Dir) Write(fsys vfs.FS, name string, offsets Offsets) error {
 	if err := d.Err(); err != nil {
 		return err
 	}
-	return WriteOffsets(fsys, d.file(name), offsets)
+	err := WriteOffsets(fsys, d.file(name), offsets)
+	if name == FirstSegmentFile {
+		d.wroteFirstSegments.Store(err == nil)
+	}
+	return err
 }
 
 // Check returns an error if the directory has disappeared.

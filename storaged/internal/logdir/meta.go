@@ -103,29 +103,31 @@ func (d *Dir) MendIdentity() (bool, error) {
 type cleanShutdown struct {
 	Version     int   `json:"version"`
 	BrokerEpoch int64 `json:"brokerEpoch"`
+	// HasFirstSegments means that this shutdown has written FirstSegmentFile.
+	HasFirstSegments bool `json:"hasFirstSegments,omitempty"`
 }
 
 // takeCleanShutdown reports whether the last shutdown was clean, and in which broker epoch. The file is removed: a crash while
 // the logs are being opened is not a clean shutdown.
-func takeCleanShutdown(dir string) (epoch int64, clean bool, err error) {
+func takeCleanShutdown(dir string) (marker cleanShutdown, clean bool, err error) {
+	marker.BrokerEpoch = noEpoch
 	path := filepath.Join(dir, cleanShutdownFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return noEpoch, false, nil
+		return marker, false, nil
 	}
 	if err != nil {
-		return noEpoch, false, err
+		return marker, false, err
 	}
-	c := cleanShutdown{BrokerEpoch: noEpoch}
-	if json.Unmarshal(data, &c) != nil {
+	if json.Unmarshal(data, &marker) != nil {
 		// An empty file from an old version also marks a clean shutdown, but has no epoch.
-		c.BrokerEpoch = noEpoch
+		marker = cleanShutdown{BrokerEpoch: noEpoch}
 	}
-	return c.BrokerEpoch, true, os.Remove(path)
+	return marker, true, os.Remove(path)
 }
 
-func writeCleanShutdown(dir string, epoch int64) error {
-	data, err := json.Marshal(cleanShutdown{BrokerEpoch: epoch})
+func writeCleanShutdown(dir string, marker cleanShutdown) error {
+	data, err := json.Marshal(marker)
 	if err != nil {
 		return err
 	}

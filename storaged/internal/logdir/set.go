@@ -373,7 +373,7 @@ func (s *Set) Removed(d *Dir) { d.replicas.Add(-1) }
 func (s *Set) MarkClean(brokerEpoch int64) error {
 	var errs []error
 	for _, d := range s.Online() {
-		errs = append(errs, writeCleanShutdown(d.path, brokerEpoch))
+		errs = append(errs, writeCleanShutdown(d.path, cleanShutdown{BrokerEpoch: brokerEpoch, HasFirstSegments: d.wroteFirstSegments.Load()}))
 	}
 	return errors.Join(errs...)
 }
@@ -384,7 +384,8 @@ func (s *Set) MarkAsFound(brokerEpoch int64) error {
 	var errs []error
 	for _, d := range s.Online() {
 		if d.clean {
-			errs = append(errs, writeCleanShutdown(d.path, max(d.epoch, brokerEpoch)))
+			marker := cleanShutdown{BrokerEpoch: max(d.epoch, brokerEpoch), HasFirstSegments: len(d.checkpoints[FirstSegmentFile]) > 0}
+			errs = append(errs, writeCleanShutdown(d.path, marker))
 		}
 	}
 	return errors.Join(errs...)

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -352,15 +351,16 @@ func TestAShortFollowerOfAStaleLeaderReportsTheLoss(t *testing.T) {
 	})
 }
 
-// loseOldestSegments stops a node cleanly, and starts it without the segments that begin before an offset.
-func (c *rottingCluster) loseOldestSegments(node int32, before int64) {
+// loseOldestSegments stops a node cleanly, and starts it without the segments that begin before an offset, and without some other files.
+func (c *rottingCluster) loseOldestSegments(node int32, before int64, others ...string) {
 	c.stop(node)
 	if err := c.opened[node].MarkClean(c.epoch(node)); err != nil {
 		c.t.Fatal(err)
 	}
-	files, _ := filepath.Glob(filepath.Join(c.dirs[node], "a-0", "0*"))
+	files, _ := filepath.Glob(filepath.Join(c.dirs[node], "a-0", "*"))
 	for _, name := range files {
-		if filepath.Base(name) < fmt.Sprintf("%020d", before) && os.Remove(name) != nil {
+		isLost := filepath.Base(name) < fmt.Sprintf("%020d", before) || slices.Contains(others, filepath.Base(name))
+		if isLost && os.Remove(name) != nil {
 			c.t.Fatalf("cannot remove %s", name)
 		}
 	}
@@ -370,16 +370,25 @@ func (c *rottingCluster) loseOldestSegments(node int32, before int64) {
 
 func TestOldestSegmentsThatHaveDisappearedAreRestored(t *testing.T) {
 	for name, tt := range map[string]struct {
-		leader int32
-		policy string
-	}{"on the leader": {1, "delete"}, "on a follower": {2, "delete"}, "of a table": {1, "compact"}} {
+		leader     int32
+		key, value string
+		// alsoLost is a file beside the segments.
+		alsoLost string
+	}{
+		"on the leader":           {1, "cleanup.policy", "delete", ""},
+		"on a follower":           {2, "cleanup.policy", "delete", ""},
+		"of a table":              {1, "cleanup.policy", "compact", ""},
+		"before their upload":     {1, "remote.storage.enable", "true", ""},
+		"after tiering has ended": {1, "remote.log.delete.on.disable", "true", ""},
+		"with the leader epochs":  {1, "cleanup.policy", "delete", "leader-epoch-checkpoint"},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newRottingCluster(t, map[string]string{"log.cleaner.enable": "false"})
-				c.configure(metadata.ResourceTopic, "a", "cleanup.policy", tt.policy)
+				c := newRottingCluster(t, map[string]string{"log.cleaner.enable": "false", "remote.log.storage.system.enable": "true"})
+				c.configure(metadata.ResourceTopic, "a", tt.key, tt.value)
 				c.elect(c.id, metadata.NoLeader, 1, 2)
 				c.stop(2)
-				c.loseOldestSegments(1, 8)
+				c.loseOldestSegments(1, 8, tt.alsoLost)
 				c.stop(1) // A crash before the repair.
 				c.start(1)
 				c.start(2)
@@ -408,6 +417,24 @@ func TestOldestSegmentsThatNoReplicaHasAreReported(t *testing.T) {
 		pass(time.Minute)
 		c.await(1, c.written[5:])
 		c.await(2, c.written[5:])
+	})
+}
+
+func TestAGapInTheTierIsNoCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gaps := &bucket{batches: map[int64][]byte{0: recordbatch.EmptyBatch(0, 0, 0)}}
+		c := &rottingCluster{cluster: newTieredCluster(t, 1, map[string]string{"remote.log.storage.system.enable": "true"}, gaps), t: t}
+		c.id = c.topic("a", 1, 1)
+		c.configure(metadata.ResourceTopic, "a", "remote.storage.enable", "true")
+		c.write("lost")
+		c.roll(1)
+		c.write("kept")
+		c.loseOldestSegments(1, 1)
+		c.elect(c.id, 1, 1)
+		pass(time.Minute)
+		if found := c.node(1).Replicas().Damage(); len(found) != 1 || !found[0].NoCopy {
+			t.Errorf("the node reports %+v, want no copy of the first record", found)
+		}
 	})
 }
 
@@ -443,9 +470,9 @@ func TestSegmentsThatALogHasDeletedAreNotMissed(t *testing.T) {
 		c := newRottingCluster(t, nil)
 		c.elect(c.id, metadata.NoLeader, 1, 2)
 		c.stop(1)
-		// Release 1.1 leaves this if it deletes on a full disk: the old leader epochs, and no entry for the start.
+		// Release 1.1 runs meanwhile. It deletes a segment, and leaves its own marker.
 		c.removeSegment(1, 0)
-		if err := errors.Join(os.Remove(filepath.Join(c.dirs[1], logdir.LogStartFile)), c.opened[1].MarkClean(c.epoch(1))); err != nil {
+		if err := os.WriteFile(filepath.Join(c.dirs[1], ".kafka_cleanshutdown"), []byte(`{"version":0,"brokerEpoch":1}`), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		c.start(1)

@@ -13,6 +13,8 @@ import (
 // checkpoints are the offset files at the root of each log directory.
 type checkpoints struct {
 	highWatermarks, recoveryPoints, logStarts, cleanerOffsets checkpoint
+	// firstSegments is written only at a shutdown.
+	firstSegments checkpoint
 	// enabled is set once all replicas of the first image are open. Writing earlier would drop the others' entries.
 	enabled atomic.Bool
 }
@@ -43,12 +45,21 @@ func (c *checkpoints) init() {
 		return r.Log().RecoveryPoint(), true
 	}}
 	c.logStarts = checkpoint{file: logdir.LogStartFile, offset: func(r *replica.Replica) (int64, bool) {
-		// Unlike in Kafka, every log has an entry. It shows that the oldest segments have disappeared, and where a tiered log starts.
-		return r.Log().LogStartOffset(), true
+		start := r.Log().LogStartOffset()
+		segments := r.Log().Segments()
+		// A tiered log's first segment does not tell its start, should the leader epochs be damaged.
+		return start, len(segments) == 0 || start != segments[0].BaseOffset || r.Tiered() && start > 0
 	}}
 	c.cleanerOffsets = checkpoint{file: logdir.CleanerFile, offset: func(r *replica.Replica) (int64, bool) {
 		offset := r.Log().CleanedTo()
 		return offset, offset > 0
+	}}
+	c.firstSegments = checkpoint{file: logdir.FirstSegmentFile, offset: func(r *replica.Replica) (int64, bool) {
+		segments := r.Log().Segments()
+		if len(segments) == 0 {
+			return 0, false
+		}
+		return segments[0].BaseOffset, true
 	}}
 }
 

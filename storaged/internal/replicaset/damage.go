@@ -10,6 +10,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/scrub"
@@ -136,6 +137,10 @@ func (s *Set) peerCopy(id int32, k kafka.TopicIDPartition) scrub.Copy {
 func (s *Set) tierCopy(r *replica.Replica) scrub.Copy {
 	return scrub.Copy{Name: tierName, Read: func(ctx context.Context, start, end int64) (scrub.Chunk, error) {
 		chunk, err := s.readTier(ctx, r, start, end)
+		// The tier takes a reader past a gap with an empty batch, which is no copy. In a table it stands for what was compacted.
+		if len(chunk.Records) == recordbatch.HeaderSize && !r.Log().Config().CleanupCompact {
+			return scrub.Chunk{Missing: true, NextOffset: chunk.NextOffset}, nil
+		}
 		if chunk.Missing && start >= r.View().RemoteEnd {
 			err = nil // Nothing says that it should have them.
 		}

@@ -234,8 +234,8 @@ func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
 		o.Lost = p.IsLost(s.o.ID, dir.ID(), mayHaveLost)
 		o.NeverWritten = p.Unconfirmed && !mayHaveLost
 	} else {
-		o.HighWatermark, o.RecoveryPoint = dir.Checkpointed(p.Name)
-		o.LogStartOffset, o.HasLogStartOffset = dir.LogStart(p.Name)
+		o.HighWatermark, o.RecoveryPoint, o.LogStartOffset = dir.Checkpointed(p.Name)
+		o.FirstSegment = dir.FirstSegment(p.Name)
 		o.CleanedTo = dir.CleanedTo(p.Name)
 		o.MayHaveLost = s.dirs.MayHaveLost(p.Name)
 	}

@@ -267,6 +267,7 @@ func (s *Set) Stop() {
 	s.write(&s.checkpoints.recoveryPoints)
 	s.write(&s.checkpoints.logStarts)
 	s.write(&s.checkpoints.cleanerOffsets)
+	s.write(&s.checkpoints.firstSegments)
 	s.env.Workers.Close()
 	for _, d := range s.dirs.All() {
 		onDisk(d, func() {
