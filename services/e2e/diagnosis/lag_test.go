@@ -183,7 +183,7 @@ func TestReportsAcrossProcessesThatFail(t *testing.T) {
 	}
 	probes := report.ClientsQuery{ClientID: "probe"}
 	c.await(`SoftwareName:shop SoftwareVersion:1.2\} Connections:2 .*Missing:\[\]`, reported(c, report.Clients, probes))
-	c.await(`Omitted:1 Missing:\[\]`, reported(c, report.Connections, report.ClientsQuery{ClientID: "probe", Query: report.Query{Limit: 1}}))
+	c.await(`Omitted:1 .*Missing:\[\]`, reported(c, report.Connections, report.ClientsQuery{ClientID: "probe", Query: report.Query{Limit: 1}}))
 
 	c.CreateTopic("orders", 1, 1)
 	c.produce(c.Client, "orders", 10, time.Hour)
