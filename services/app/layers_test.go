@@ -102,6 +102,7 @@ var pure = []string{
 	"services/base/saturate",
 	"services/base/spelling",
 	"services/base/units",
+	"services/base/yamlsyntax",
 	"services/kafka",
 	"services/schema",
 	"services/extensions",

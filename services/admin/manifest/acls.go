@@ -99,7 +99,7 @@ func parseOperations(names []string) []kmsg.ACLOperation {
 
 func (p *parser) aclTarget(n *yaml.Node, kind kmsg.ACLResourceType, name string) kafkaadmin.ACL {
 	if kind == kmsg.ACLResourceTypeCluster {
-		if name != "true" {
+		if !strings.EqualFold(name, "true") {
 			p.fail(n, "an ACL: expected cluster: true")
 		}
 		name = acl.ClusterName

@@ -216,6 +216,9 @@ func (p *parser) configs(r *resource, n *yaml.Node) {
 			}
 		default:
 			written := kafkaadmin.ConfigChange{Name: e.name, Value: strings.Join(p.texts(e.value, what), ",")}
+			if resolve(e.value).Tag == "!!bool" && definition(r.kind, e.name) == nil { // YAML also has True and FALSE.
+				written.Value = strings.ToLower(written.Value)
+			}
 			text, err := canonical(r.kind, e.name, written.Value)
 			if err != nil {
 				p.fail(e.key, "%s: %v", r, err)

@@ -46,7 +46,7 @@ func (p *parser) strimzi(k kubernetesObject) {
 	annotations := k.meta.child("annotations")
 	paused := strings.EqualFold(annotations.text("strimzi.io/pause-reconciliation"), "true")
 	if kind == kafkaTopic {
-		p.strimziTopic(k, paused || annotations.text("strimzi.io/managed") == "false")
+		p.strimziTopic(k, paused || strings.EqualFold(annotations.text("strimzi.io/managed"), "false"))
 	} else {
 		p.strimziUser(k, paused)
 	}

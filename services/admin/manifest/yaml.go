@@ -5,16 +5,15 @@ import (
 	"errors"
 	"io"
 	"iter"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"go.yaml.in/yaml/v3"
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/spelling"
+	"chancery.example/chancery.git/services/base/yamlsyntax"
 )
 
 const (
@@ -55,8 +54,6 @@ func (r *reader) count(n *yaml.Node) bool {
 	return !r.stopped()
 }
 
-var yamlError = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
-
 // documents returns the top-level value of each document in a file.
 func (r *reader) documents(data []byte) (all []*yaml.Node) {
 	if marks(data) > maxMarks {
@@ -71,7 +68,8 @@ func (r *reader) documents(data []byte) (all []*yaml.Node) {
 			return all
 		}
 		if err != nil {
-			r.syntaxError(data, err)
+			line, message := yamlsyntax.Explain(data, err)
+			r.fail(&yaml.Node{Line: line}, "%s", message)
 			return nil
 		}
 		all = append(all, document.Content...)
@@ -90,36 +88,6 @@ func marks(data []byte) (n int) {
 		}
 	}
 	return n
-}
-
-// syntaxError adds the usual causes to the library's message.
-func (r *reader) syntaxError(data []byte, err error) {
-	at := &yaml.Node{Line: 1}
-	message := err.Error()
-	if m := yamlError.FindStringSubmatch(message); m != nil {
-		at.Line, _ = strconv.Atoi(m[1])
-		at.Line = max(1, at.Line)
-		message = m[2]
-	}
-	lines := bytes.SplitN(data, []byte("\n"), at.Line+2)
-	near := string(bytes.Join(lines[min(at.Line-1, len(lines)):min(at.Line+1, len(lines))], []byte("\n")))
-	// After a no-break space a value goes on, so the library notices it only in the next line.
-	before := lines[max(0, min(at.Line-2, len(lines)-1))]
-	switch {
-	case strings.Contains(near, "```"):
-		message += "; remove the ``` lines of Markdown"
-	case strings.Contains(near, "\t"):
-		message += "; indent with spaces, not tabs"
-	case strings.Contains(near, "\u00a0"):
-		message += "; there is a no-break space, where an ordinary one must be"
-	case bytes.Contains(before, []byte("\u00a0")):
-		message += "; the line before has a no-break space, where an ordinary one must be"
-	case strings.Contains(near, "<<<<<<<"), strings.Contains(near, "======="):
-		message += "; this looks like an unresolved merge conflict"
-	case strings.Contains(near, "*"):
-		message += "; a name that starts with * needs quotes"
-	}
-	r.fail(at, "this is not valid YAML: %s", message)
 }
 
 func resolve(n *yaml.Node) *yaml.Node {
@@ -142,17 +110,12 @@ func (r *reader) text(n *yaml.Node, what string) string {
 		r.fail(n, "%s: expected a single value", what)
 	case !strings.HasPrefix(v.Tag, "!!"):
 		r.fail(n, "%s: the tag %s means nothing here; remove it", what, v.Tag)
-	case v.Style == 0 && strings.IndexFunc(v.Value, isPasted) >= 0:
+	case v.Style == 0 && strings.IndexFunc(v.Value, yamlsyntax.IsPasted) >= 0:
 		r.fail(n, "%s: %+.100q has a typographic quote or an invisible character; type it again, or put it in plain quotes if it is meant", what, v.Value)
 	default:
 		return v.Value
 	}
 	return ""
-}
-
-// isPasted reports whether a character comes from a word processor or a web page, rather than from the user.
-func isPasted(c rune) bool {
-	return c > unicode.MaxASCII && (unicode.IsSpace(c) || unicode.In(c, unicode.Cf, unicode.Pi, unicode.Pf) || c == '„')
 }
 
 // texts returns a list of scalars, or the one scalar that stands in its place.
