@@ -71,6 +71,7 @@ nodes balance t --execute
 nodes reassignments --cancel --clear-throttle
 nodes elect-leaders
 nodes unregister 2 --force
+nodes take-back 2 # is given up
 nodes remove-controller 1001 --execute # voter
 balancer pause
 balancer resume

@@ -43,8 +43,11 @@ func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 	if err != nil {
 		return Decision{}, err
 	}
-	demotions := m.demotionRecords(c)
-	records = append(records, demotions...)
+	ofDirs, err := m.givenUpRecords(c)
+	if err != nil {
+		return Decision{}, err
+	}
+	records = append(records, m.demotionRecords(c)...)
 	for _, node := range c.Drain {
 		by, isDraining := metadata.LeavingBy(m.image, node)
 		if c.Overrides(by, isDraining) && (m.image.Broker(node) != nil || m.balancing.held[node].Replicas > 0) {
@@ -65,7 +68,8 @@ func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 	}
 	turn(c.Pause, metadata.PauseEntry(), metadata.PauseRecord())
 	turn(c.Balance, metadata.AskedEntry(), metadata.AskedRecord(c.Topics))
-	return Decision{Records: slices.DeleteFunc(records, m.balancing.stored().IsStored), Atomic: true}, nil
+	records = slices.DeleteFunc(records, m.balancing.stored().IsStored)
+	return Decision{Records: append(records, ofDirs...), Atomic: true}, nil
 }
 
 // topicRequests returns the records for a change's replication factors and released pins. A factor of 0 withdraws the request for one.

@@ -132,6 +132,9 @@ func (m *Manager) checkLogDirs(req *kmsg.BrokerRegistrationRequest) error {
 		if slices.Contains(req.LogDirs[:i], d) {
 			return errcode.InvalidRegistration.Errorf("Duplicate directory ID in request")
 		}
+		if err := m.checkGivenUp(req.BrokerID, id); err != nil {
+			return err
+		}
 		for _, b := range m.image.Brokers() {
 			if b.ID != req.BrokerID && slices.Contains(b.Directories, id) {
 				return errcode.InvalidRegistration.Errorf("Broker %d is already registered with directory %s", b.ID, id)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -502,6 +503,36 @@ func TestUnregisterBroker(t *testing.T) {
 	w.wantPartition("a", 0, 2, []int32{2}, nil)
 	if _, err := w.m.checkBrokerEpoch(1, w.epochs[1]); errcode.Of(err) != errcode.StaleBrokerEpoch {
 		t.Fatal(err)
+	}
+}
+
+func TestADirectoryThatWasGivenUpStaysOut(t *testing.T) {
+	w := newWorld(t, nil)
+	w.up(1, 2)
+	change := func(c balance.Change) error {
+		d, err := w.m.ChangeBalancer(&c)
+		w.apply(d)
+		return err
+	}
+	register := func(node int32, dir uuid.UUID) errcode.Code {
+		w.apply(w.m.UnregisterBroker(&kmsg.UnregisterBrokerRequest{BrokerID: node}))
+		req := w.registration(node, "")
+		req.LogDirs = [][16]byte{dir}
+		return errcode.Code(w.apply(w.m.RegisterBroker(req)).(*kmsg.BrokerRegistrationResponse).ErrorCode)
+	}
+	first, second := w.dirs[1], w.dirs[2]
+	if err := change(balance.Change{GiveUp: []balance.LostDirs{{Node: 1}, {Node: 2, Except: []string{second.String()}}, {Node: 9}}}); err != nil {
+		t.Fatal(err)
+	}
+	got := []errcode.Code{register(1, first), register(1, uuid.Random()), register(2, second)}
+	if want := []errcode.Code{errcode.PolicyViolation, errcode.None, errcode.None}; !slices.Equal(got, want) {
+		t.Errorf("the lost, an empty and the kept directory get %v, want %v", got, want)
+	}
+	if err := change(balance.Change{TakeBack: []int32{2}}); err == nil {
+		t.Error("a node without such a directory is taken back")
+	}
+	if err := change(balance.Change{TakeBack: []int32{1}}); err != nil || register(1, first) != errcode.None {
+		t.Errorf("taking it back gives %v, and it must then register", err)
 	}
 }
 

@@ -45,6 +45,14 @@ func (a *Admin) ChangeBalancer(ctx context.Context, change balance.Change) (bala
 	return onlyStatus(rows, nil, err)
 }
 
+// TakeBack lets the directories of nodes register again after they were given up.
+func (a *Admin) TakeBack(ctx context.Context, nodes []int32, validateOnly bool) error {
+	req := (&balance.Change{TakeBack: nodes}).Request()
+	req.ValidateOnly = validateOnly
+	_, err := changeAndReport(ctx, a, req, report.Balancer, report.BalancerQuery{Query: report.Query{Limit: 1}})
+	return err
+}
+
 // SetBalancerMode sets balancer.mode for the whole cluster.
 func (a *Admin) SetBalancerMode(ctx context.Context, mode balance.Mode) error {
 	if _, err := a.Balancer(ctx, nil, 1); err != nil { // Kafka would store the config, and ignore it.

@@ -73,6 +73,21 @@ func nodesUndrain(f *pflag.FlagSet) session.Command {
 	}
 }
 
+func nodesTakeBack(*pflag.FlagSet) session.Command {
+	return session.Command{
+		Use: "take-back NODE...", Short: "Let the log directories that 'deploy --gone' has given up register again",
+		Examples: []string{"nodes take-back 4"}, Risky: true, RequiredRole: kafkaadmin.Operator,
+		Run: func(ctx context.Context, s *session.Session, args []string) error {
+			nodes, err := parseNodes(args)
+			if err != nil {
+				return err
+			}
+			err = s.Admin.TakeBack(ctx, nodes, s.DryRun)
+			return s.DoneUnless(err, "NODE", "taken back", args...)
+		},
+	}
+}
+
 func nodesBalance(f *pflag.FlagSet) session.Command {
 	return moveCommand(f, session.Command{
 		Use: "balance [TOPIC...]", Short: "Rebalance replicas, leaders, bytes and traffic over the nodes, after a preview",

@@ -12,7 +12,7 @@ func Command(e session.Env) *cobra.Command {
 	c := e.Noun("nodes", "Show nodes and their disks, and move replicas and leaders",
 		nodesList, nodesServices, nodesProcesses, nodesReachability, nodesQuorum, nodesLogDirs, nodesSlowReplicas, nodesReassign, nodesRelocate,
 		nodesDrain, nodesUndrain, nodesDemote, nodesUndemote,
-		nodesResize, nodesBalance, nodesReassignments, nodesElectLeaders, nodesUnregister, nodesRemoveController)
+		nodesResize, nodesBalance, nodesReassignments, nodesElectLeaders, nodesUnregister, nodesTakeBack, nodesRemoveController)
 	c.Aliases = append(c.Aliases, "brokers")
 	c.SuggestFor = []string{"cluster"}
 	return c

@@ -31,6 +31,10 @@ const (
 	ExposedProducers
 	// BackupConfirmation is to let no record expire until the restore of a metadata backup is confirmed.
 	BackupConfirmation
+	// GivenUpDirs is to keep lost log directories from registering again.
+	GivenUpDirs
+	// FirstStoreAnswer is to say on /readyz that the object store has not answered yet.
+	FirstStoreAnswer
 )
 
 // need says who must have a feature, and its first release.
@@ -47,6 +51,8 @@ func (f Feature) need() need {
 		NewKeys:            {release{1, 2}, configdef.AllServices, "read this release's keys"},
 		ExposedProducers:   {release{1, 2}, configdef.Gateway, "report exposed producers"},
 		BackupConfirmation: {release{1, 2}, configdef.Storaged | configdef.Tiering, "wait for the confirmation of a restored backup"},
+		GivenUpDirs:        {release{1, 2}, configdef.Controllerd | configdef.Gateway, "keep lost directories out"},
+		FirstStoreAnswer:   {release{1, 2}, configdef.Tiering, "report that the store has yet to answer"},
 	}[f]
 }
 

@@ -37,6 +37,15 @@ type Change struct {
 	Topics []string `json:"topics,omitempty"`
 	// Pause keeps all moves from starting, or lets them start again.
 	Pause *bool `json:"pause,omitempty"`
+	// GiveUp keeps lost log directories from registering again, and TakeBack ends that for all directories of some nodes.
+	GiveUp   []LostDirs `json:"give_up,omitempty"`
+	TakeBack []int32    `json:"take_back,omitempty"`
+}
+
+// LostDirs are the directories with which a node is registered, apart from those with the ids in Except.
+type LostDirs struct {
+	Node   int32    `json:"node"`
+	Except []string `json:"except,omitempty"`
 }
 
 // Preview is a change to try out. The plan treats nodes that have just joined or restarted as settled.
@@ -89,7 +98,7 @@ func ParseChange(req *kmsg.IncrementalAlterConfigsRequest) (c Change, _ error) {
 
 // Check refuses a change that no cluster could carry out.
 func (c *Change) Check() error {
-	nodes := len(c.Drain) + len(c.Undrain) + len(c.Demote) + len(c.Undemote)
+	nodes := len(c.Drain) + len(c.Undrain) + len(c.Demote) + len(c.Undemote) + len(c.GiveUp) + len(c.TakeBack)
 	switch {
 	case len(c.By) > maxByBytes:
 		return errcode.InvalidRequest.Errorf("the name of who drains has %d bytes; the limit is %d", len(c.By), maxByBytes)
