@@ -225,6 +225,9 @@ func (s *Server) Ready() error { return errors.Join(s.deps.Metadata.Ready(), s.m
 // StoreUnavailable returns why the object store cannot be used, or nil.
 func (s *Server) StoreUnavailable() error { return s.ownership.StoreUnavailable() }
 
+// AwaitsStore reports whether it is not known yet if the object store can be used.
+func (s *Server) AwaitsStore() bool { return s.settings.Enabled && s.ownership.AwaitsStore() }
+
 // RemoteSizes lists the bytes of each partition that count towards its tenant's limit, and returns the shards that it has covered.
 func (s *Server) RemoteSizes(add func(topic string, bytes int64)) (shards []int32) {
 	return s.status.RemoteSizes(add)

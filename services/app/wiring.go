@@ -2,9 +2,11 @@ package app
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"strings"
 	"time"
 
@@ -20,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/processload"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
@@ -52,11 +55,15 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 	}
 	p.admin = adminport.New(adminport.Config{
 		Address: addresses[0], Ready: p.ready, Warning: p.warning, Metrics: p.metrics, Identity: p.identity, Logger: p.logger,
-		HideNames: hasAuthorizer(p.node), HasACLs: p.mayHaveACLs,
+		AwaitsStore: func() bool { return p.tiering != nil && p.tiering.AwaitsStore() },
+		HideNames:   hasAuthorizer(p.node), HasACLs: p.mayHaveACLs,
 		Wrap:  func(l net.Listener) net.Listener { return proxies.Optional(p.fds.Listener(l, fdbudget.Admin)) },
 		Audit: audit.New(p.node, p.logger),
 	})
 	p.admin.Handle("GET /readyz/replicas", adminport.Probe, p.readyzReplicas)
+	p.admin.Handle("GET "+report.FilesPath, adminport.Operate, func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(p.settings.Sums) // The caller has gone.
+	})
 	return p.admin, nil
 }
 

@@ -44,7 +44,9 @@ type Config struct {
 	Ready func() error
 	// Warning, if set, reports problems that leave the process ready. /readyz prints them after "ok".
 	Warning func() error
-	Metrics *telemetry.Metrics
+	// AwaitsStore, if set, reports whether the object store has yet to answer a first time. That is no problem, so /readyz has only its code.
+	AwaitsStore func() bool
+	Metrics     *telemetry.Metrics
 	// Identity lets callers prove a role with TLS, on the same port; nil means plain HTTP only.
 	Identity *mtls.Identity
 	// HideNames keeps the names of topics and groups from anonymous callers on other hosts.
@@ -209,7 +211,11 @@ func (a *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	if warning != nil && !strings.Contains(text, warning.Error()) {
 		text += "\nwarning: " + warning.Error()
 	}
-	readiness.Write(w.Header(), errors.Join(unready, warning))
+	states := errors.Join(unready, warning)
+	if unready == nil && a.config.AwaitsStore != nil && a.config.AwaitsStore() {
+		states = errors.Join(states, readiness.AwaitsStore)
+	}
+	readiness.Write(w.Header(), states)
 	writeText(w, status, text)
 }
 

@@ -21,12 +21,14 @@ const (
 	FormerVoter Code = "former-voter"
 	// LacksStore is a tiering instance that cannot use the object store. It is ready all the same.
 	LacksStore Code = "lacks-store"
+	// AwaitsStore is a tiering instance that does not know yet whether it can.
+	AwaitsStore Code = "awaits-store"
 )
 
 // header has the codes, separated by commas, or noCodes. That tells a process without any from one that does not know the header.
 const header, noCodes = "Chancery-Readiness", "none"
 
-func codes() []Code { return []Code{Candidate, FormerVoter, LacksStore} }
+func codes() []Code { return []Code{Candidate, FormerVoter, LacksStore, AwaitsStore} }
 
 func (c Code) Error() string { return string(c) }
 

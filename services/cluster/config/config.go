@@ -26,6 +26,8 @@ const commandLine = "--set"
 type Settings struct {
 	// File is what Read found in its file, which may be a pipe that cannot be read again.
 	File []byte
+	// Sums has the checksums of a file from 'chancery init', and of the files beside it that it names, by their paths.
+	Sums map[string]string
 
 	values map[string]string
 	// where is "file:line" or "--set".
@@ -69,6 +71,9 @@ func Read(path string, sets []string) (*Settings, error) {
 			return nil, err
 		}
 		s.File = data
+		if IsFromInit(data) {
+			s.Sums = sumsOf(path, data)
+		}
 	}
 	for _, set := range sets {
 		key, value, ok := strings.Cut(set, "=")

@@ -19,6 +19,9 @@ const (
 	HistoryPath = "/quotas/usage"
 )
 
+// FilesPath is a route of every admin port. It returns the checksums of the files with which the process has started, by their paths.
+const FilesPath = "/files"
+
 // AdminTenant is a Tenant with the admin port's field names.
 type AdminTenant struct {
 	Name               string

@@ -67,6 +67,8 @@ type IndexStore interface {
 type Monitor interface {
 	// Watch checks the store now and after requests fail, and logs changes, until the context is done.
 	Watch(ctx context.Context)
+	// IsChecked reports whether the first check has ended. Until then, Unavailable knows nothing.
+	IsChecked() bool
 	// Unavailable returns why the store cannot be used, or nil.
 	Unavailable() error
 	// Full returns the error with which the store currently refuses uploads for lack of room, or nil.

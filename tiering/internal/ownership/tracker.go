@@ -101,6 +101,11 @@ func (s *Tracker) StoreUnavailable() error {
 	return nil
 }
 
+// AwaitsStore reports whether the first check of the store, or the first search for the cluster's marker, has no outcome yet.
+func (s *Tracker) AwaitsStore() bool {
+	return !s.deps.Store.IsOpen() || !s.deps.Store.Manager().IsChecked() || s.recorded().ID != "" && s.known().State == marker.Unknown
+}
+
 // MayAskStore returns nil if the store's answers are about the cluster's objects.
 func (s *Tracker) MayAskStore(ctx context.Context) error {
 	if err := s.deps.Store.Manager().Unavailable(); err != nil {

@@ -35,6 +35,7 @@ func (m *Manager) Watch(ctx context.Context) {
 			m.deps.Logger.Warn("the object store can be used now", "attempts", failures+1)
 			failures = 0
 		}
+		m.isChecked.Store(true)
 		if lifecycle.Sleep(ctx, probeBackoff.Delay(max(1, failures))) != nil {
 			return
 		}
@@ -77,6 +78,9 @@ func (s *shared) observe(err error) {
 		lifecycle.Wake(s.requestFailed)
 	}
 }
+
+// IsChecked implements objectstore.Monitor.
+func (s *shared) IsChecked() bool { return s.isChecked.Load() }
 
 // Unavailable implements objectstore.Monitor.
 func (s *shared) Unavailable() error {

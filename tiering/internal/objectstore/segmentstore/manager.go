@@ -109,6 +109,7 @@ type shared struct {
 	// requestFailed wakes Watch; unavailable is what that has found.
 	requestFailed chan struct{}
 	unavailable   atomic.Pointer[error]
+	isChecked     atomic.Bool
 	// listedAt is when a listing has last worked.
 	listedAt atomic.Pointer[time.Time]
 	// batchRefusedAt is when the store last deleted objects only one by one.
