@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/site"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -53,6 +54,7 @@ func TestAClustersLife(t *testing.T) {
 		{"mistakes", l.makeMistakes, true},
 		{"a dead machine, at another address", l.replaceElsewhere, false},
 		{"a setting", l.changeSettings, false},
+		{"disks", l.changeDisks, false},
 		{"a machine more and less", l.addAndRemoveMachine, false},
 		{"a gateway less and more", l.removeAndAddGateway, false},
 		{"a moved controller", l.moveController, false},
@@ -221,11 +223,14 @@ func (l *life) makeMistakes() {
 	l.Refused(execute, "has failed", `(?s)mirroring on 10.0.0.1 has exited.*journalctl.*address already in use`)
 	undo()
 	l.Want(l.Run(execute), "Stop mirroring on 10.0.0.1")
+
+	l.Refused("chancery deploy --dir colleague --execute", "another copy of the folder.*--accept-old-folder")
+	l.Run(l.On("10.0.0.2", "cd /etc/chancery && touch *.properties && chown chancery certs/ca.pem"))
 }
 
-// replaceElsewhere renews the certificates while the machine is only unreachable.
+// replaceElsewhere renews the certificates while the machine is only unreachable. In the end it comes back.
 func (l *life) replaceElsewhere() {
-	l.Destroy("10.0.0.2")
+	l.CutPower("10.0.0.2")
 	l.Await("chancery nodes list", `(?m)^2 +fenced`)
 	l.Refused(l.manual(jobsPage, "Renew the certificates")[0], "Copy the changed files to 10.0.0.1, 10.0.0.3", "10.0.0.2 is left as it is", "!Restart|Drain")
 	l.Run("cmp cluster/10.0.0.1/certs/storaged.pem " + l.etc("10.0.0.1") + "/certs/storaged.pem")
@@ -238,6 +243,13 @@ func (l *life) replaceElsewhere() {
 	l.Await("chancery nodes list", `^NODE .*\n([134] +live .*\n){3}$`)
 	l.wantVoters(1, 3, 4)
 	l.Await("chancery diagnose", "(?i)no problems|service-missing")
+
+	l.Boot("10.0.0.2")
+	l.Await(l.On("10.0.0.2", "curl -s localhost:9641/readyz"), "was given up.*take-back 2")
+	l.Want(l.Run(execute), allMatch)
+	l.Run(l.manual(jobsPage, "Free a machine")...)
+	l.Want(l.Run(l.On("10.0.0.2", "ls /var/lib/chancery/data; pgrep -l chancery; :")), `^controllerd.removed-\w+\nstoraged.removed-\w+\n$`)
+	l.Destroy("10.0.0.2")
 }
 
 func (l *life) wantVoters(ids ...int) {
@@ -250,9 +262,40 @@ func (l *life) wantVoters(ids ...int) {
 }
 
 func (l *life) changeSettings() {
+	l.Run("chancery configs set cluster log.retention.ms=3d")
 	l.edit("s/log.retention.ms: 7d/log.retention.ms: 30d/")
+	l.Refused(execute, "has no effect.*configs set cluster log.retention.ms=2592000000", `!\[1/`)
+	l.Run("chancery configs delete cluster log.retention.ms")
 	l.job("Change a setting")
 	l.Await("chancery configs get cluster", `log.retention.ms +30d `)
+}
+
+// changeDisks gives node 1 a second disk, replaces that, and moves to it.
+func (l *life) changeDisks() {
+	const host, first, second = "10.0.0.1", "/var/lib/chancery/data/storaged", "/mnt/disk2"
+	const mount = "mkdir -p " + second + " && mount -t tmpfs -o mode=755 tmpfs " + second
+	setDirs := func(dirs string) {
+		l.edit(`/settings: \{log.dirs/d; s#^  - host: ` + host + `#&\n    settings: {log.dirs: "` + dirs + `"}#`)
+	}
+	forThisNode := strings.NewReplacer("10.0.0.2", host, "node 2", "node 1", "/mnt/disk1", first).Replace
+
+	l.Run(l.On(host, "echo 'tmpfs "+second+" tmpfs noauto' >/etc/fstab"))
+	setDirs(first + "," + second)
+	l.Refused(execute, second+" is in /etc/fstab, but is not mounted")
+	l.Run(l.On(host, mount))
+	l.Want(l.job("Add a disk"), "!Restart storaged on 10.0.0.[35]")
+	l.Run("chancery nodes relocate input --node 1 --to " + second + " --execute")
+
+	l.Run(l.On(host, "umount -l "+second+" && "+mount))
+	l.despiteKills(forThisNode(l.manual(jobsPage, "Replace a disk")[0]))
+	l.Await(l.On(host, "ls "+second), "meta.properties")
+	l.applications.awaitExact()
+
+	commands := l.manual(jobsPage, "Move to a larger disk")
+	l.Run(lists.Map(commands[:len(commands)-1], forThisNode)...)
+	setDirs(second)
+	l.despiteKills(forThisNode(commands[len(commands)-1]))
+	l.Want(l.Run("chancery nodes log-dirs 1"), second, "!"+first)
 }
 
 func (l *life) addAndRemoveMachine() {

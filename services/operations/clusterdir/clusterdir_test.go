@@ -146,7 +146,7 @@ func TestRefusedChanges(t *testing.T) {
 	}{
 		{machineWithoutController, "", "nodes drain 2 ", &plan.Request{Drained: []string{"m2"}}},
 		{`\[storaged`, "[controllerd, storaged", "replace-a-controller", &plan.Request{ChangeControllers: true}},
-		{"host: m2", "host: m2\n    settings: {log.dirs: /disk}", "data in data/storaged", &plan.Request{Moved: []string{"m2"}}},
+		{"host: m2", "host: m2\n    settings: {log.dirs: /disk}", "data in /var/lib/chancery/data/storaged", &plan.Request{Moved: []string{"m2"}}},
 		{"store.test", "other.test", "bucket cannot change", &plan.Request{SameBucket: true}},
 		{"segments", "other", "bucket cannot change", &plan.Request{UnusedBucket: true}},
 		{"segments", "s3://segments", "only the bucket's name", nil},
@@ -162,7 +162,7 @@ func TestRefusedChanges(t *testing.T) {
 		{"m2", "M1", "twice", nil},
 		{"kafka.test", "kafka.test:9092", "without a port", nil},
 		{"zone: b", "", "zone for all", nil},
-		{"zone: b", "rack: b", "rack not found", nil},
+		{"zone: b", "rack: b", `"rack" does not belong here`, nil},
 		{"gateway, tiering]", "gatway]", "unknown service", nil},
 		{"$", "  node.id: 7", "cannot be set", nil},
 		{"$", "  rsm.config.tls.ca.file: /etc/chancery/files/store.pem", "expected that file", nil},

@@ -19,6 +19,10 @@ func moveController(m *machines) {
 	m.edit(`(m4\n.*\n.*\[)controllerd, `, "$1")
 }
 
+func addDisk(m *machines) {
+	m.edit("host: m2", "host: m2\n    settings: {log.dirs: '/var/lib/chancery/data/storaged/, /mnt/b'}")
+}
+
 // jobs are those of the manual. The folder has controllers on m1, m3 and m4, and the other services on all four machines.
 var jobs = []struct {
 	name, version string
@@ -49,14 +53,26 @@ var jobs = []struct {
 			m.die("m3")
 			m.edit("m3", "m5")
 		}, plan.Wishes{Package: upgrade.Package, Gone: []string{"m3"}},
-		"Start storaged.* on m5|Remove controllerd on m3 from|Make controllerd on m5|Reload|Drain storaged on m3|Restart|Unregister storaged on m3", 12,
+		"Start storaged.* on m5|Remove controllerd on m3 from|Make controllerd on m5|Reload|Keep the lost data of storaged on m3|Drain storaged on m3|Restart|Unregister storaged on m3", 12,
 	},
 	{
 		"a dead machine, at its address", thisVersion, func(m *machines) {
 			m.die("m3")
 			clear(m.site.Unreachable)
 		}, plan.Wishes{Package: upgrade.Package, Gone: []string{"m3"}},
-		"Install the package on m3|Start storaged.* on m3|Make controllerd on m3", 0,
+		"Install the package on m3|Keep the lost data of storaged on m3|Start storaged.* on m3|Make controllerd on m3", 0,
+	},
+	{
+		"a disk more", thisVersion, addDisk, plan.Wishes{},
+		"Give the new data directories on m2 |Copy the changed files to m2$|Restart storaged on m2", 1,
+	},
+	{
+		"one new disk of two", thisVersion, func(m *machines) {
+			addDisk(m)
+			m.deploy(plan.Request{}, plan.Wishes{})
+			m.setDir("m2", plan.Directory{Path: "/mnt/b"})
+		}, plan.Wishes{Gone: []string{"m2"}},
+		"Give the new data directories on m2 |Keep the lost data of storaged on m2|Restart storaged on m2", 1,
 	},
 	{
 		"the PROXY protocol", thisVersion, func(m *machines) { m.edit("$", "  proxy.protocol.sources: 10.0.0.9\n") }, plan.Wishes{},
@@ -96,11 +112,11 @@ func TestARenewalRestartsNothingAndNeedsNotEveryMachine(t *testing.T) {
 	m := runningMachines(newFolder(t), thisVersion)
 	m.site.Unreachable["m3"] = "timed out"
 	d := m.begin(plan.Request{Renew: true}, plan.Wishes{})
-	m.want(m.take(d.Steps, plan.Wishes{}), "^Check.*\nCopy the changed files to m1, m2, m4\nWait until.*\n$")
+	m.want(m.take(d.Steps, plan.Wishes{}), "^Check.*\nNote generation 2 .* m1, m2, m4\nCopy the changed files to m1, m2, m4\nWait until.*\n$")
 	m.want(errors.Join(d.Incomplete, errors.New("")).Error(), "m3 is left as it is")
-	m.write(d.Finish)
+	m.write(d.Finish...)
 	clear(m.site.Unreachable)
-	m.want(m.deploy(plan.Request{}, plan.Wishes{}), "^Check.*\nCopy the changed files to m3\nWait until.*\n$")
+	m.want(m.deploy(plan.Request{}, plan.Wishes{}), "^Check.*\nNote generation 2 .* on m3\nCopy the changed files to m3\nWait until.*\n$")
 }
 
 func TestARemovedMachineIsRememberedUntilItAnswers(t *testing.T) {
@@ -123,8 +139,8 @@ func TestRefusedDeployments(t *testing.T) {
 		allowedBy *plan.Wishes
 	}{
 		{"m1 belongs to another cluster", func(m *machines) { m.files = newFolder(t).files }, plan.Wishes{}, nil},
-		{"m2 belongs to another cluster.*theirs", func(m *machines) { m.site.Data["m2/storaged.properties"][0].ClusterID = "theirs" }, plan.Wishes{}, nil},
-		{"has the data of node 9", func(m *machines) { m.site.Data["m2/storaged.properties"][0].NodeID = "9" }, plan.Wishes{}, nil},
+		{"m2 belongs to another cluster.*theirs", func(m *machines) { m.site.Dirs["m2"][0].ClusterID = "theirs" }, plan.Wishes{}, nil},
+		{"has the data of node 9", func(m *machines) { m.site.Dirs["m2"][0].NodeID = "9" }, plan.Wishes{}, nil},
 		{"not installed on m5", func(m *machines) { m.edit("machines:\n", addMachine) }, plan.Wishes{}, &upgrade},
 		{"m2 has chancery 1.1.0 installed", func(m *machines) { m.site.Binaries["m2"] = *packageOf(lastVersion) }, plan.Wishes{}, &upgrade},
 		{"cannot write the files of 1.3.0", func(*machines) {}, plan.Wishes{Package: packageOf("1.3.0")}, nil},
@@ -179,7 +195,9 @@ func TestRefusedDeployments(t *testing.T) {
 			m.deployFromCopy(plan.Wishes{}, func() { m.files[file] = append([]byte(strings.Repeat("k", 40)+"\n"), m.files[file]...) })
 		}, plan.Wishes{}, nil},
 		{"no controller has", func(m *machines) {
-			maps.DeleteFunc(m.site.Data, func(file string, _ []plan.Directory) bool { return strings.Contains(file, "controllerd") })
+			for _, host := range []string{"m1", "m3", "m4"} {
+				m.setDir(host, plan.Directory{Path: "/var/lib/chancery/data/controllerd"})
+			}
 		}, plan.Wishes{Gone: []string{"m1", "m3", "m4"}}, nil},
 	} {
 		t.Run(c.says, func(t *testing.T) {
@@ -220,7 +238,7 @@ func TestTheConsolesGetTheProxyHeaderToo(t *testing.T) {
 	f := newFolder(t)
 	f.edit("$", "  proxy.protocol.sources: 10.0.0.9\n")
 	m := runningMachines(f, thisVersion)
-	m.want(m.site.Balancers[balancer].Config, `listen consoles-and-registries\n  bind .*\n(  server .* send-proxy-v2\n){4}$`)
+	m.want(m.site.Balancers[balancer].Config, `listen consoles-and-registries\n  bind .*\n(  server .* send-proxy-v2\n){4}\n`)
 }
 
 func TestSomebodyElsesLoadBalancerIsLeftAlone(t *testing.T) {
@@ -278,13 +296,15 @@ func TestWhatAStopCosts(t *testing.T) {
 		{"storaged", "", []int32{2, 3}, "^$"},
 		{"storaged", "m2", []int32{1, 2, 3}, "too few replicas.*orders:0"}, // It has only just died.
 	} {
-		now := plan.Present{Ready: map[string]bool{}, Cluster: m.site.Cluster}
+		now := plan.Present{Health: map[string]plan.Health{}, Cluster: m.site.Cluster}
 		now.Cluster.Partitions = []plan.Partition{{Name: "orders:0", Replicas: []int32{1, 2, 3}, ISR: c.isr, MinISR: 2}}
 		peers := d.Peers(c.service)
 		for _, p := range peers {
-			now.Ready[p.File()] = !strings.Contains(c.unready, p.Host)
+			if !strings.Contains(c.unready, p.Host) {
+				now.Health[p.File()] = plan.Ready
+			}
 		}
-		present, least := d.Outages(peers[0], now)
+		present, least := d.Cost(plan.Step{Kind: plan.Restart, Processes: peers[:1]}, now)
 		m.want(present.Text, c.says)
 		if least.Size != 0 {
 			t.Errorf("%+v: got the lasting outage %q, want none", c, least.Text)
@@ -336,6 +356,14 @@ func TestEachMachineWithMirroringGetsTheCredentialsOfLinks(t *testing.T) {
 	m.edit("m2", "m5")
 	m.deploy(plan.Request{}, plan.Wishes{Package: upgrade.Package, Gone: []string{"m2"}})
 	wantOn("m5", "second")
+
+	delete(m.files, "credentials/east.properties")
+	m.run(plan.Request{}) // init does not make deploy forget it.
+	m.site.AddFile("m5/credentials/own.properties", []byte("put there by hand"), m.clock, true)
+	m.deploy(plan.Request{}, plan.Wishes{})
+	if m.site.Files["m5/credentials/east.properties"] != nil || m.site.Files["m5/credentials/own.properties"] == nil {
+		t.Errorf("the machines have %v, want only the credentials that were put there by hand", slices.Sorted(maps.Keys(m.site.Files)))
+	}
 }
 
 func TestARestoreChecksItsPointUntilAControllerHasBegun(t *testing.T) {

@@ -54,8 +54,25 @@ func (m *machines) preview(r plan.Request, w plan.Wishes) (*plan.Plan, *plan.Dep
 	w.LacksKey = lacksKey
 	p, err := m.plan(r)
 	must(m.T, err)
+	m.lookAtDirs(p)
+	if r.StartOver = p.StartsOver(m.site, w); r.StartOver {
+		p, err = m.plan(r)
+		must(m.T, err)
+	}
 	d, err := p.Deploy(m.site, w)
 	return p, d, err
+}
+
+// lookAtDirs adds the directories that nothing has used. The service can create those below its working directory.
+func (m *machines) lookAtDirs(p *plan.Plan) {
+	survey := p.Survey()
+	for host := range survey.Hosts {
+		for _, path := range survey.DirsOn(host, m.site) {
+			if !slices.ContainsFunc(m.site.Dirs[host], func(dir plan.Directory) bool { return dir.Path == path }) {
+				m.setDir(host, plan.Directory{Path: path, IsWritable: strings.HasPrefix(path, "/var/lib/chancery/")})
+			}
+		}
+	}
 }
 
 // begin returns a deployment whose steps may be taken.
@@ -64,7 +81,7 @@ func (m *machines) begin(r plan.Request, w plan.Wishes) *plan.Deployment {
 	p, d, err := m.preview(r, w)
 	must(m.T, err)
 	must(m.T, d.Unconfirmed)
-	m.write(append(p.Writes, d.Begin)...)
+	m.write(append(p.Writes, d.Begin...)...)
 	return d
 }
 
@@ -73,7 +90,7 @@ func (m *machines) deploy(r plan.Request, w plan.Wishes) string {
 	m.Helper()
 	d := m.begin(r, w)
 	taken := m.take(d.Steps, w)
-	m.write(d.Finish)
+	m.write(d.Finish...)
 	return taken
 }
 
@@ -116,6 +133,19 @@ func (m *machines) changeHost(s plan.Step, host string, w plan.Wishes) {
 				must(m.T, err)
 			}
 		}
+	case plan.Mark:
+		m.site.Generations[host] = s.Generation
+	case plan.Own:
+		for _, path := range s.Paths[host] {
+			m.setDir(host, plan.Directory{Path: path, IsWritable: true})
+		}
+	case plan.Discard:
+		for _, name := range s.Paths[host] {
+			m.removeFile(host + "/" + name)
+		}
+	case plan.Free:
+		m.removeFile(host + "/certs/ca.pem")
+		delete(m.site.Generations, host)
 	case plan.Install:
 		m.site.Binaries[host] = *w.Package
 		for _, p := range plan.Units(host) {
@@ -137,6 +167,8 @@ func (m *machines) changeProcess(kind plan.Kind, p plan.Process) {
 	switch kind {
 	case plan.Start, plan.Restart, plan.Switch, plan.Join:
 		m.start(p)
+	case plan.Free:
+		m.wipe(p)
 	case plan.Drain:
 		delete(m.holding, p.ID)
 	case plan.RemoveVoter:
@@ -156,7 +188,7 @@ func (m *machines) changeProcess(kind plan.Kind, p plan.Process) {
 func (m *machines) start(p plan.Process) {
 	m.site.Units[p.File()] = plan.Unit{Enabled: true, State: plan.Running, Health: plan.Ready, Since: m.clock, Version: m.site.Binaries[p.Host].Version}
 	for _, dir := range p.Dirs {
-		m.site.Data[p.File()] = []plan.Directory{{Path: dir, ClusterID: "ours", NodeID: strconv.Itoa(p.ID)}}
+		m.setDir(p.Host, plan.Directory{Path: dir, IsWritable: true, IsUsed: true, ID: "id of " + dir, ClusterID: "ours", NodeID: strconv.Itoa(p.ID)})
 	}
 	switch {
 	case p.IsController():
@@ -170,11 +202,30 @@ func (m *machines) start(p plan.Process) {
 // wipe leaves the cluster's memory of a process.
 func (m *machines) wipe(p plan.Process) {
 	delete(m.site.Units, p.File())
-	delete(m.site.Data, p.File())
-	for _, name := range p.OwnFiles() {
-		delete(m.site.Sums, p.Host+"/"+name)
-		delete(m.site.Settings, p.Host+"/"+name)
+	for _, dir := range p.Dirs {
+		m.setDir(p.Host, plan.Directory{Path: dir, IsWritable: true})
 	}
+	for _, name := range p.OwnFiles() {
+		m.removeFile(p.Host + "/" + name)
+	}
+}
+
+func (m *machines) removeFile(file string) {
+	delete(m.site.Files, file)
+	delete(m.site.Sums, file)
+	delete(m.site.Settings, file)
+}
+
+func (m *machines) setDir(host string, dir plan.Directory) {
+	others := slices.DeleteFunc(m.site.Dirs[host], func(other plan.Directory) bool { return other.Path == dir.Path })
+	m.site.Dirs[host] = append(others, dir)
+}
+
+// change edits what is known of a process's unit.
+func (m *machines) change(file string, edit func(*plan.Unit)) {
+	unit := m.site.Units[file]
+	edit(&unit)
+	m.site.Units[file] = unit
 }
 
 // die takes a machine's disks with it. It does not answer until the test says so.
@@ -190,7 +241,13 @@ func (m *machines) die(host string) {
 		m.wipe(p)
 	}
 	delete(m.site.Binaries, host)
-	maps.DeleteFunc(m.site.Sums, func(file, _ string) bool { return strings.HasPrefix(file, host+"/") })
+	delete(m.site.Dirs, host)
+	delete(m.site.Generations, host)
+	for file := range m.site.Sums {
+		if strings.HasPrefix(file, host+"/") {
+			m.removeFile(file)
+		}
+	}
 	m.site.Unreachable[host] = "no route to host"
 }
 

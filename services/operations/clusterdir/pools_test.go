@@ -61,14 +61,14 @@ func TestAPoolComesGrowsAndGoesWithoutTheOthers(t *testing.T) {
 		}
 	}
 	m.want(m.take(d.Steps, plan.Wishes{}), "Start gateway on g3\nReload HAProxy on gold.test\nLet the clients.*\nWait")
-	m.write(d.Finish)
+	m.write(d.Finish...)
 
 	m.edit(allOfGold, "")
 	m.site.Cluster.Pools = []report.Pool{{Name: "gold", StorageTenants: []string{"acme"}, GatewayTenants: []string{"shop"}, InternalTopics: true}}
 	m.wantRefusedPreview(plan.Wishes{}, "(?s)acme storage.pool=default.*internal.topics.pool.*shop gateway.pool=default")
 	m.site.Cluster.Pools = []report.Pool{{Name: "gold"}}
 	steps = m.deploy(plan.Request{}, plan.Wishes{})
-	m.want(steps, "(?s)^Drain storaged on g1, g2, g3.*Stop gateway on g3.*Unregister storaged on g3")
+	m.want(steps, "(?s)^Note [^\n]*\nDrain storaged on g1, g2, g3.*Stop gateway on g3.*Unregister storaged on g3")
 	m.wantNo(steps, "Restart|Reload")
 	m.wantNo(string(m.files["haproxy-gold.cfg"]), ".")
 }
@@ -112,7 +112,7 @@ func TestARestartKeepsEachPoolAvailable(t *testing.T) {
 
 	m.edit("(g2.*)gateway, ", "$1")
 	m.deploy(plan.Request{}, plan.Wishes{})
-	m.wantRefusedPreview(plan.Wishes{RestartAll: true}, "gateway on g1 is stopped, because no other gateway of the pool gold is ready")
+	m.wantRefusedPreview(plan.Wishes{RestartAll: true}, "gateway on g1 is stopped, because no other gateway of the pool gold is seen to serve")
 }
 
 func TestInitPrintsThePoolsSteps(t *testing.T) {

@@ -2,7 +2,7 @@ package clusterdir
 
 import (
 	"fmt"
-	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -21,10 +21,12 @@ func machinesWithTemporaryData(t *testing.T, key, dir string) *machines {
 	p, d, err := m.preview(plan.Request{}, first)
 	must(t, err)
 	m.want(fmt.Sprint(d.Unconfirmed), "on m1 would lose its data in .*tmp/.* at each restart")
-	m.write(append(p.Writes, d.Begin)...)
+	m.write(append(p.Writes, d.Begin...)...)
 	m.take(d.Steps, first)
-	m.write(d.Finish)
-	maps.DeleteFunc(m.site.Data, func(_ string, dirs []plan.Directory) bool { return config.IsTemporary(dirs[0].Path) }) // Only the unit sees them.
+	m.write(d.Finish...)
+	for host, dirs := range m.site.Dirs { // Only the unit sees them.
+		m.site.Dirs[host] = slices.DeleteFunc(dirs, func(dir plan.Directory) bool { return config.IsTemporary(dir.Path) })
+	}
 	return m
 }
 

@@ -4,13 +4,15 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"slices"
+	"time"
 
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
-// reload takes one load balancer at a time, so that a file which one refuses reaches no other.
+// reload takes one load balancer at a time, so that a file which one refuses, or with which it does not serve, reaches no other.
 func (r *run) reload(ctx context.Context, s plan.Step) error {
 	afterwards := "done"
 	if s.Spreads {
@@ -21,7 +23,11 @@ func (r *run) reload(ctx context.Context, s plan.Step) error {
 		if err != nil {
 			return err
 		}
-		if err := r.change(ctx, host, "reload", config, spreadMark, afterwards); err != nil {
+		err = r.keepServing(ctx, func(w plan.Way) bool { return w.Balancer == host }, func() error {
+			r.balancers[host] = s.Config
+			return r.change(ctx, host, "reload", config, spreadMark, afterwards)
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -31,17 +37,32 @@ func (r *run) reload(ctx context.Context, s plan.Step) error {
 // switchProtocol changes the line while the gateway is stopped, because it serves nobody while the two disagree.
 func (r *run) switchProtocol(ctx context.Context, s plan.Step) error {
 	p := s.Processes[0]
-	if err := r.awaitSpare(ctx, p); err != nil {
+	if err := r.awaitSpare(ctx, s); err != nil {
 		return err
 	}
-	r.cluster.disconnect()
-	if err := r.change(ctx, p.Host, "systemctl", nil, "stop", p.Unit()); err != nil {
+	return r.changeGateway(ctx, p, func() error {
+		r.cluster.disconnect()
+		if err := r.change(ctx, p.Host, "systemctl", nil, "stop", p.Unit()); err != nil {
+			return err
+		}
+		if err := r.reload(ctx, s); err != nil {
+			return err
+		}
+		return r.startAndSync(ctx, p)
+	})
+}
+
+// balancerCheckTime is how long a load balancer takes to notice that a gateway is ready.
+const balancerCheckTime = 3 * time.Second
+
+// changeGateway makes a change, and fails if that has cut the gateway off. Where no way leads to it alone, as with somebody else's load
+// balancer, it can only leave that the time to notice.
+func (r *run) changeGateway(ctx context.Context, p plan.Process, change func() error) error {
+	isOwn := func(w plan.Way) bool { return w.Gateway.File() == p.File() }
+	if err := r.keepServing(ctx, isOwn, change); err != nil || slices.ContainsFunc(r.ways(ctx, false), isOwn) {
 		return err
 	}
-	if err := r.reload(ctx, s); err != nil {
-		return err
-	}
-	return r.startAndSync(ctx, p)
+	return lifecycle.Sleep(ctx, balancerCheckTime)
 }
 
 // spread lets one gateway finish before the next begins, so that no client loses all its connections at once.

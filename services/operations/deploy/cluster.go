@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -31,16 +32,26 @@ const requestTimeout = 20 * time.Second
 // cluster is the running cluster, as its admin ports and its gateways show it. It does without the load balancer, which may be
 // missing or in the middle of a change.
 type cluster struct {
-	ssh      *remote
+	ssh      machines
 	login    plan.Login
 	probes   *http.Client
 	gateways []plan.Process
-	// client talks to one gateway, until a request fails.
+	// nodes is the number of storage nodes.
+	nodes int
+	// client keeps its gateways until a request fails.
 	client *kgo.Client
 }
 
-func newCluster(ssh *remote, p *plan.Plan) *cluster {
-	return &cluster{ssh: ssh, login: p.Login(), probes: &http.Client{Transport: &http.Transport{DialContext: ssh.dial}, Timeout: requestTimeout}}
+func newCluster(ssh machines, p *plan.Plan) *cluster {
+	c := &cluster{ssh: ssh, login: p.Login(), nodes: len(lists.Filter(p.Survey().Processes, plan.Process.IsNode))}
+	c.probes = &http.Client{Transport: &http.Transport{DialContext: c.dialOwn}, Timeout: requestTimeout}
+	return c
+}
+
+// dialOwn connects to a port of a machine from that machine itself.
+func (c *cluster) dialOwn(ctx context.Context, _, address string) (net.Conn, error) {
+	host, _, _ := net.SplitHostPort(address) // dial reports a wrong one.
+	return c.ssh.dial(ctx, host, address)
 }
 
 // reachThrough prefers the gateways of the default pool, because the others send the operator's connections away.
@@ -68,38 +79,44 @@ const (
 
 // readinessPage is what a process answers to a probe.
 type readinessPage struct {
-	isReady bool
-	codes   []readiness.Code
-	text    string
+	health plan.Health
+	codes  []readiness.Code
+	text   string
 }
 
-func (c *cluster) readPage(ctx context.Context, p plan.Process, page string) readinessPage {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.AdminAddress()+page, http.NoBody)
+func (p readinessPage) has(code readiness.Code) bool { return slices.Contains(p.codes, code) }
+
+func (c *cluster) readPage(ctx context.Context, p plan.Process, path string) readinessPage {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.AdminAddress()+path, http.NoBody)
 	if err != nil {
-		return readinessPage{text: err.Error()}
+		return readinessPage{health: plan.Unknown, text: err.Error()}
 	}
 	response, err := c.probes.Do(request)
+	if errors.Is(err, errRefused) {
+		return readinessPage{health: plan.Unready, text: "its admin port is not open"}
+	}
 	if err != nil {
-		return readinessPage{text: "its admin port does not answer: " + errors.Unwrap(err).Error()}
+		return readinessPage{health: plan.Unknown, text: "its admin port does not answer: " + errors.Unwrap(err).Error()}
 	}
 	defer response.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(response.Body, 4096)) // A part of the reason will do.
-	text := strings.Join(strings.Fields(string(body)), " ")
-	return readinessPage{isReady: response.StatusCode == http.StatusOK, codes: readiness.Read(response.Header, text), text: text}
+	page := readinessPage{text: strings.Join(strings.Fields(string(body)), " ")}
+	page.codes = readiness.Read(response.Header, page.text)
+	switch {
+	case response.StatusCode == http.StatusOK:
+		page.health = plan.Ready
+	case page.has(readiness.FormerVoter):
+		page.health = plan.FormerVoter
+	case page.has(readiness.Candidate):
+		page.health = plan.Candidate
+	}
+	return page
 }
 
 // probe returns a process's health, and its own words.
-func (c *cluster) probe(ctx context.Context, p plan.Process, page string) (plan.Health, string) {
-	answer := c.readPage(ctx, p, page)
-	switch {
-	case answer.isReady:
-		return plan.Ready, answer.text
-	case slices.Contains(answer.codes, readiness.FormerVoter):
-		return plan.FormerVoter, answer.text
-	case slices.Contains(answer.codes, readiness.Candidate):
-		return plan.Candidate, answer.text
-	}
-	return plan.Unready, answer.text
+func (c *cluster) probe(ctx context.Context, p plan.Process, path string) (plan.Health, string) {
+	page := c.readPage(ctx, p, path)
+	return page.health, page.text
 }
 
 // healthOf returns the health of processes by their files.
@@ -132,13 +149,23 @@ func (c *cluster) do(ctx context.Context, requests func(context.Context, *kafkaa
 	return err
 }
 
+// readyGateways returns enough gateways of one pool that no machine needs many sessions for the connections to all storage nodes.
+func (c *cluster) readyGateways(ctx context.Context) (ready []plan.Process) {
+	for _, g := range c.gateways {
+		if len(ready) > 0 && (len(ready)*sessionsPerLogin >= c.nodes || g.Pool != ready[0].Pool) {
+			break
+		}
+		if health, _ := c.probe(ctx, g, readyPage); health == plan.Ready {
+			ready = append(ready, g)
+		}
+	}
+	return ready
+}
+
 func (c *cluster) connect(ctx context.Context) error {
-	gateway, found := lists.Find(c.gateways, func(g plan.Process) bool {
-		health, _ := c.probe(ctx, g, readyPage)
-		return health == plan.Ready
-	})
-	if !found {
-		return errors.New("no gateway is ready")
+	gateways := c.readyGateways(ctx)
+	if len(gateways) == 0 {
+		return errors.New("no gateway is seen to be ready")
 	}
 	settings := clientconfig.Properties(c.login.Settings)
 	mechanism, err := settings.Login()
@@ -148,7 +175,8 @@ func (c *cluster) connect(ctx context.Context) error {
 	// Every address that the cluster advertises is the load balancer's, and each gateway has the same ports.
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		_, port, _ := net.SplitHostPort(address)
-		conn, err := c.ssh.dial(ctx, network, net.JoinHostPort(gateway.Host, port))
+		number, _ := strconv.Atoi(port) // dialOwn reports a wrong one.
+		conn, err := c.dialOwn(ctx, network, net.JoinHostPort(gateways[number%len(gateways)].Host, port))
 		if err != nil {
 			return nil, err
 		}

@@ -18,7 +18,7 @@ import (
 
 // adminPorts calls with the folder's admin certificate.
 func (r *run) adminPorts(of string) adminclient.Client {
-	return adminclient.Client{Of: of, Keystore: filepath.Join(r.Dir, plan.AdminKeyStore), Truststore: filepath.Join(r.Dir, plan.CAFile), Dial: r.ssh.dial}
+	return adminclient.Client{Of: of, Keystore: filepath.Join(r.Dir, plan.AdminKeyStore), Truststore: filepath.Join(r.Dir, plan.CAFile), Dial: r.cluster.dialOwn}
 }
 
 func (r *run) controller(p plan.Process) controllerport.Controller {

@@ -11,8 +11,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/operations/clusterdir"
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
@@ -24,6 +26,8 @@ type Options struct {
 	PackageFile string
 	// Adopt rebuilds a lost folder from the machines.
 	Adopt bool
+	// Free are the hosts to free, instead of deploying.
+	Free []string
 	// User replaces the one of ssh's configuration.
 	User string
 	// Patience ends a wait without progress.
@@ -33,20 +37,38 @@ type Options struct {
 // run is one invocation.
 type run struct {
 	Options
-	ssh     *remote
+	// id names it in the machines' locks.
+	id      string
+	ssh     machines
 	pkg     *packageFile
+	folder  plan.Files
 	plan    *plan.Plan
 	cluster *cluster
 	steps   *plan.Deployment
+	// silent are the machines that did not answer at the start.
+	silent []string
+	// balancers has the file that each managed HAProxy has now, by its host.
+	balancers map[string]string
+
+	// saying guards Out during steps on several machines.
+	saying sync.Mutex
 }
 
 // Run previews or makes a deployment.
 func Run(ctx context.Context, o Options) error {
-	o.Deploys = true
-	r := &run{Options: o, ssh: newRemote(o.User)}
+	logins, err := newLogins(o.User)
+	if err != nil {
+		return err
+	}
+	id := newRunID()
+	return (&run{Options: o, id: id, ssh: &remote{logins: logins, id: id}}).deploy(ctx)
+}
+
+func (r *run) deploy(ctx context.Context) error {
 	defer r.ssh.close()
-	if !o.DryRun {
-		unlock, err := clusterdir.Lock(o.Dir)
+	r.Deploys = true
+	if !r.DryRun {
+		unlock, err := clusterdir.Lock(r.Dir)
 		if err != nil {
 			return err
 		}
@@ -58,6 +80,9 @@ func Run(ctx context.Context, o Options) error {
 	}
 	r.cluster = newCluster(r.ssh, r.plan)
 	defer r.cluster.close()
+	if len(r.Free) > 0 {
+		return r.freeMachines(ctx)
+	}
 	site, err := r.observe(ctx)
 	if ctx.Err() != nil {
 		return errors.New("interrupted before the first step, so nothing was changed")
@@ -65,14 +90,22 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
+	if r.plan.StartsOver(site, r.Wishes) {
+		r.StartOver = true
+		r.plan, err = clusterdir.Draft(r.Request, r.folder) // Only ids differ from the files that were checked.
+		if err != nil {
+			return err
+		}
+		r.cluster.reachThrough(lists.Filter(r.plan.Survey().Processes, plan.Process.IsGateway))
+	}
 	r.steps, err = r.plan.Deploy(site, r.Wishes)
 	if err != nil {
 		return err
 	}
 	r.steps.Unconfirmed = errors.Join(r.steps.Unconfirmed, r.precheckDrain(ctx, r.steps.PrecheckedDrain))
 	r.show()
-	if o.DryRun {
-		r.showPreview(ctx)
+	if r.DryRun {
+		r.showPreview(r.undoneInPreview(ctx))
 		return nil
 	}
 	if r.steps.Unconfirmed != nil {
@@ -89,23 +122,23 @@ func (r *run) prepare(ctx context.Context) (adopted plan.Files, err error) {
 			return nil, err
 		}
 	}
-	folder, err := clusterdir.Read(r.Dir)
+	r.folder, err = clusterdir.Read(r.Dir)
 	if err != nil {
 		return nil, err
 	}
 	if r.Adopt {
-		adopted, err = r.adopt(ctx, folder)
+		adopted, err = r.adopt(ctx)
 		if err != nil {
 			return nil, err
 		}
-		maps.Copy(folder, adopted)
+		maps.Copy(r.folder, adopted)
 	}
-	r.plan, err = clusterdir.Prepare(r.Options.Options, folder)
+	r.plan, err = clusterdir.Prepare(r.Options.Options, r.folder)
 	return adopted, err
 }
 
-func (r *run) adopt(ctx context.Context, folder plan.Files) (plan.Files, error) {
-	draft, err := clusterdir.Draft(r.Request, folder)
+func (r *run) adopt(ctx context.Context) (plan.Files, error) {
+	draft, err := clusterdir.Draft(r.Request, r.folder)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +149,11 @@ func (r *run) adopt(ctx context.Context, folder plan.Files) (plan.Files, error) 
 	return plan.Adopt(draft, site)
 }
 
-func (r *run) say(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
+func (r *run) say(format string, args ...any) {
+	r.saying.Lock()
+	defer r.saying.Unlock()
+	fmt.Fprintf(r.Out, format+"\n", args...)
+}
 
 func (r *run) show() {
 	if len(r.steps.Changes) > 0 {
@@ -125,14 +162,16 @@ func (r *run) show() {
 	if text := changelogSteps(r.steps.From, r.steps.To); text != "" {
 		r.say("The changelog has these steps between %s and %s:\n\n%s\n", r.steps.From, r.steps.To, text)
 	}
+	if r.AcceptOutage && len(r.steps.Outages) > 0 {
+		r.say("--accept-outage accepts these, and no others:\n  %s\n", strings.Join(r.steps.Outages, "\n  "))
+	}
 }
 
-func (r *run) showPreview(ctx context.Context) {
+func (r *run) showPreview(undone error) {
 	for i, step := range r.steps.Steps {
 		r.say("%2d. %s.", i+1, step)
 	}
 	r.showNotes()
-	undone := r.undone(ctx)
 	if problem := errors.Join(r.steps.Unconfirmed, undone); problem != nil {
 		r.say("\nWarning: %v", problem)
 	}
@@ -157,16 +196,10 @@ func (r *run) execute(ctx context.Context, adopted plan.Files) error {
 	if err := r.store(adopted); err != nil {
 		return err
 	}
-	for i, step := range r.steps.Steps {
-		r.say("[%d/%d] %s.", i+1, len(r.steps.Steps), step)
-		if err := r.take(ctx, step); err != nil {
-			if ctx.Err() != nil {
-				err = errors.New("interrupted")
-			}
-			return fmt.Errorf("step %d has failed, and no later one was begun: %w\nThe next run goes on from what the machines have", i+1, errors.Join(err, r.steps.Incomplete))
-		}
+	if err := r.takeAll(ctx); err != nil {
+		return err
 	}
-	if err := clusterdir.Apply(r.Dir, r.steps.Finish); err != nil {
+	if err := clusterdir.Apply(r.Dir, r.steps.Finish...); err != nil {
 		return err
 	}
 	r.showNotes()
@@ -177,9 +210,32 @@ func (r *run) execute(ctx context.Context, adopted plan.Files) error {
 	return nil
 }
 
-// undone says why the machines differ from the folder beyond what steps can change.
+func (r *run) takeAll(ctx context.Context) error {
+	for i, step := range r.steps.Steps {
+		r.say("[%d/%d] %s.", i+1, len(r.steps.Steps), step)
+		if err := r.take(ctx, step); err != nil {
+			if ctx.Err() != nil {
+				err = errors.New("interrupted")
+			}
+			return fmt.Errorf("step %d has failed, and no later one was begun: %w\nThe next run goes on from what the machines have", i+1, errors.Join(err, r.steps.Incomplete))
+		}
+	}
+	return nil
+}
+
+// undone says why the machines differ from the folder, or do not serve, although no step is left. The cluster may have been silent at the
+// start, so the dynamic configs are read again.
 func (r *run) undone(ctx context.Context) error {
-	return errors.Join(r.steps.Incomplete, r.offlineDirs(ctx), r.storeFailures(ctx))
+	overrides, _ := r.cluster.overrides(ctx) // The notes say if the cluster does not answer.
+	return errors.Join(r.steps.Incomplete, r.lackingDirs(ctx), r.unserved(ctx), r.steps.RefuseOverridden(overrides), ctx.Err())
+}
+
+// undoneInPreview leaves out what the steps may mend.
+func (r *run) undoneInPreview(ctx context.Context) error {
+	if len(r.steps.Steps) == 0 {
+		return r.undone(ctx)
+	}
+	return errors.Join(r.steps.Incomplete, r.lackingDirs(ctx), r.storeFailures(ctx))
 }
 
 // store completes the folder before any machine changes, so that it has every id and key that a machine may get.
@@ -194,5 +250,5 @@ func (r *run) store(adopted plan.Files) error {
 	if err := clusterdir.Store(r.Options.Options, r.plan); err != nil {
 		return err
 	}
-	return clusterdir.Apply(r.Dir, r.steps.Begin)
+	return clusterdir.Apply(r.Dir, r.steps.Begin...)
 }

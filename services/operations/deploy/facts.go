@@ -60,6 +60,30 @@ func (c *cluster) hostACLs(ctx context.Context) (described []string, isKnown boo
 	return described, err == nil
 }
 
+// overrides returns the dynamic configs of the cluster and of its live storage nodes.
+func (c *cluster) overrides(ctx context.Context) (all []plan.Override, _ error) {
+	add := func(node int, source string, configs []kafkaadmin.Config) {
+		for key, value := range kafkaadmin.Values(lists.Filter(configs, func(c kafkaadmin.Config) bool { return c.Source == source })) {
+			all = append(all, plan.Override{Node: node, Key: key, Value: value})
+		}
+	}
+	err := c.do(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) error {
+		ofCluster, clusterErr := admin.Configs(ctx, kafkaadmin.Resource{Kind: kafkaadmin.ClusterResource})
+		add(0, kafkaadmin.ClusterResource, ofCluster)
+		nodes, err := admin.LiveNodes(ctx)
+		if err != nil {
+			return err
+		}
+		byNode, err := admin.ChangedConfigsOf(ctx, kafkaadmin.NodeResource, nodes)
+		for name, configs := range byNode {
+			id, _ := strconv.Atoi(name) // It is a node's id.
+			add(id, kafkaadmin.NodeResource, configs)
+		}
+		return errors.Join(clusterErr, err)
+	})
+	return all, err
+}
+
 func readMembers(ctx context.Context, admin *kafkaadmin.Admin, f *plan.Facts) error {
 	nodes, err := admin.Nodes(ctx)
 	if err != nil {

@@ -1,8 +1,7 @@
 package deploy
 
 import (
-	"bufio"
-	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -25,38 +24,26 @@ func newRunID() string {
 	return fmt.Sprintf("process %d on %s, run %s", os.Getpid(), host, rand.Text())
 }
 
-// lock keeps other runs from a machine, also those with another copy of the folder. It ends with this process, however that ends.
+// lock also keeps out the runs with another copy of the folder. It ends with this process, however that ends.
 func (r *remote) lock(ctx context.Context, host string) error {
-	ctx, cancel := context.WithCancel(ctx)
-	cmd := r.script(ctx, host, []string{"lock"}, r.id)
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	input, inputErr := cmd.StdinPipe()
-	output, outputErr := cmd.StdoutPipe()
-	if err := errors.Join(inputErr, outputErr, cmd.Start()); err != nil {
-		cancel()
+	s, err := r.open(ctx, host, asRoot(scriptLine([]string{"lock"}, []string{r.id})))
+	if err != nil {
 		return err
 	}
-	for lines := bufio.NewScanner(output); lines.Scan(); {
-		switch lines.Text() {
-		case linePrefix + "locked":
-			go beat(ctx, input)
-			r.onClose(func() {
-				cancel()
-				_ = cmd.Wait() // It was killed.
-			})
-			return nil
-		case linePrefix + "shared":
-			cancel()
-			_ = cmd.Wait()
-			return errShared
-		}
+	stop := s.endWith(ctx)
+	answer, _ := s.output.ReadString('\n') // Without one, the outcome says why.
+	stop()
+	if answer != linePrefix+"locked\n" {
+		defer s.Close()
+		return cmp.Or(s.outcome(ctx), errShared)
 	}
-	defer cancel()
-	if err := cmd.Wait(); err != nil {
-		return explain(err, stderr.String())
-	}
-	return errors.New("ssh has ended without running the command: expected a login with a shell")
+	beating, cancel := context.WithCancel(ctx)
+	go beat(beating, s)
+	r.onClose(func() {
+		cancel()
+		_ = s.Close() // It was killed.
+	})
+	return nil
 }
 
 func beat(ctx context.Context, to io.Writer) {
@@ -75,4 +62,5 @@ func (r *remote) close() {
 	for _, release := range r.releases {
 		release()
 	}
+	r.logins.close()
 }

@@ -142,6 +142,13 @@ func (r *run) undrain(ctx context.Context, s plan.Step) error {
 	})
 }
 
+func (r *run) giveUp(ctx context.Context, s plan.Step) error {
+	return r.request(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) error {
+		_, err := admin.ChangeBalancer(ctx, balance.Change{GiveUp: []balance.LostDirs{{Node: idOf(s.Processes[0]), Except: s.KeptDirs}}})
+		return err
+	})
+}
+
 func (r *run) unregister(ctx context.Context, s plan.Step) error {
 	id := idOf(s.Processes[0])
 	return r.request(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) error {
@@ -171,18 +178,23 @@ func (r *run) elect(ctx context.Context, _ plan.Step) error {
 	return ctx.Err()
 }
 
-// offlineDirs names the log directories that their nodes run without. Such a node is ready, so no step notices.
-func (r *run) offlineDirs(ctx context.Context) error {
+// offlineDirs returns the log directories that their nodes run without.
+func (c *cluster) offlineDirs(ctx context.Context) []kafkaadmin.LogDir {
 	var dirs []kafkaadmin.LogDir
-	_ = r.cluster.do(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) (err error) { // The notes say if the cluster does not answer.
+	_ = c.do(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) (err error) { // The notes say if the cluster does not answer.
 		dirs, err = admin.LogDirs(ctx)
 		return err
 	})
+	return lists.Filter(dirs, func(dir kafkaadmin.LogDir) bool { return dir.Error != "" })
+}
+
+// lackingDirs names those directories. Such a node is ready, so no step notices.
+func (r *run) lackingDirs(ctx context.Context) error {
 	var errs []error
-	for _, dir := range lists.Filter(dirs, func(dir kafkaadmin.LogDir) bool { return dir.Error != "" }) {
+	for _, dir := range r.cluster.offlineDirs(ctx) {
 		if p, found := lists.Find(r.plan.Survey().Processes, func(p plan.Process) bool { return p.IsNode() && idOf(p) == dir.Node }); found {
-			errs = append(errs, fmt.Errorf("%s runs without its directory %s, and 'journalctl -u %s' there says why: repair that and restart it, "+
-				"or remove the directory from log.dirs", p, dir.Path, p.Unit()))
+			errs = append(errs, fmt.Errorf("%s runs without its directory %s, and 'journalctl -u %s' there says why: mount or replace its disk, and add "+
+				"--gone %s; or remove the directory from log.dirs", p, dir.Path, p.Unit(), p.Host))
 		}
 	}
 	return errors.Join(errs...)

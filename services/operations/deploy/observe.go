@@ -2,55 +2,64 @@ package deploy
 
 import (
 	"context"
-	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"path"
+	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/config"
-	"chancery.example/chancery.git/services/kafka/metaproperties"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
-// This file fills in the plan.Site, which is what the machines have. Each machine gets a list of questions in one ssh call: about its
-// binary, its systemd units and its files. scripts/observe.sh answers with lines that each begin with the position of their question,
-// and leaves out a file that does not exist.
+// This file fills in the plan.Site, which is what the machines have.
 
-// observe locks the machines unless the run is a preview, and only then looks at them.
-func (r *run) observe(ctx context.Context) (*plan.Site, error) {
-	survey := r.plan.Survey()
+// observeSurvey locks the machines unless the run is a preview, and only then looks at them and their processes.
+func (r *run) observeSurvey(ctx context.Context, survey plan.Survey) (*plan.Site, error) {
 	site := plan.NewSite()
-	hosts := slices.Sorted(maps.Keys(survey.Hosts))
-	fmt.Fprintf(r.Warnings, "Looking at %s.\n", strings.Join(hosts, ", "))
+	fmt.Fprintf(r.Warnings, "Looking at %s.\n", strings.Join(slices.Sorted(maps.Keys(survey.Hosts)), ", "))
 	if !r.DryRun {
-		if err := r.lock(ctx, hosts, survey.Balancers, site); err != nil {
+		if err := r.lock(ctx, survey, site); err != nil {
 			return nil, err
 		}
 	}
 	if err := r.observeMachines(ctx, survey, site); err != nil {
 		return nil, err
 	}
+	r.silent = slices.Collect(maps.Keys(site.Unreachable))
+	r.observeHealth(ctx, survey.Processes, site)
+	return site, nil
+}
+
+// observe adds the load balancers, the package, and what the cluster says of itself.
+func (r *run) observe(ctx context.Context) (*plan.Site, error) {
+	survey := r.plan.Survey()
+	site, err := r.observeSurvey(ctx, survey)
+	if err != nil {
+		return nil, err
+	}
+	answers := func(host string) bool { return site.Unreachable[host] == "" }
 	r.observeBalancers(ctx, survey.Balancers, site)
-	if host, found := lists.Find(hosts, func(host string) bool { return site.Unreachable[host] == "" }); found && r.pkg != nil {
-		var err error
-		r.Package, err = r.pkg.inspect(ctx, r.ssh, host)
+	if host, found := lists.Find(survey.Staying, answers); found && r.pkg != nil {
+		r.Package, err = r.inspectPackage(ctx, host)
 		if err != nil {
 			return nil, err
 		}
 	}
-	r.observeHealth(ctx, survey.Processes, site)
-	r.cluster.reachThrough(lists.Filter(survey.Processes, func(p plan.Process) bool { return p.IsGateway() && site.Unreachable[p.Host] == "" }))
-	var err error
+	running := lists.Filter(survey.Processes, func(p plan.Process) bool { return site.Units[p.File()].State != plan.Down })
+	r.observeFiles(ctx, running, site)
+	r.observeService(ctx, running, site)
+	r.cluster.reachThrough(lists.Filter(survey.Processes, func(p plan.Process) bool { return p.IsGateway() && answers(p.Host) }))
 	site.Cluster, err = r.cluster.facts(ctx, r.targetOf(site))
 	if err != nil {
 		site.Silence = err.Error()
@@ -58,6 +67,10 @@ func (r *run) observe(ctx context.Context) (*plan.Site, error) {
 		return site, nil
 	}
 	site.HostACLs, site.KnowsACLs = r.cluster.hostACLs(ctx)
+	site.Overrides, _ = r.cluster.overrides(ctx) // The end of the run asks again.
+	if len(r.Gone) > 0 {
+		site.LackingDirs = lists.Map(r.cluster.offlineDirs(ctx), func(dir kafkaadmin.LogDir) int { return int(dir.Node) })
+	}
 	return site, nil
 }
 
@@ -71,147 +84,60 @@ func (r *run) targetOf(site *plan.Site) string {
 }
 
 // lock takes the lock of each host, so that no other run changes it. A machine that does not answer is noted in the site, and any other
-// failure on a machine ends the run.
-func (r *run) lock(ctx context.Context, machines, balancers []string, site *plan.Site) error {
+// failure on a machine ends the run. The machines that stay come first, so that another name of one is known as such.
+func (r *run) lock(ctx context.Context, survey plan.Survey, site *plan.Site) error {
 	var mu sync.Mutex
 	lock := func(host string) error {
 		err := r.ssh.lock(ctx, host)
-		isMachine := slices.Contains(machines, host)
-		if err == nil || !isMachine && errors.Is(err, errShared) {
-			return nil
-		}
-		// Whatever fails on a load balancer means that it is not ours to change.
-		if _, isSilent := errors.AsType[unreachable](err); isSilent || !isMachine {
-			mu.Lock()
-			defer mu.Unlock()
-			site.Unreachable[host] = err.Error()
-			return nil
-		}
-		return fmt.Errorf("%s: %w", host, err)
-	}
-	if err := forEach(machines, lock); err != nil {
-		return err
-	}
-	return forEach(lists.Filter(balancers, func(host string) bool { return !slices.Contains(machines, host) }), lock)
-}
-
-// question is one argument of scripts/observe.sh, with the reader of its answer.
-type question struct {
-	subject string
-	read    func(fields []string) error
-}
-
-// askAll puts questions to the hosts that have not failed before. The readers run one at a time.
-func (r *run) askAll(ctx context.Context, questions map[string][]question, site *plan.Site) error {
-	var mu sync.Mutex
-	hosts := lists.Filter(slices.Sorted(maps.Keys(questions)), func(host string) bool { return site.Unreachable[host] == "" })
-	return forEach(hosts, func(host string) error {
-		subjects := lists.Map(questions[host], func(q question) string { return q.subject })
-		lines, err := r.ssh.ask(ctx, host, []string{"observe"}, nil, subjects...)
 		mu.Lock()
 		defer mu.Unlock()
-		if _, isSilent := errors.AsType[unreachable](err); isSilent {
+		_, isMachine := survey.Hosts[host]
+		_, isSilent := errors.AsType[unreachable](err)
+		switch {
+		case err == nil:
+		case errors.Is(err, errShared) && !slices.Contains(survey.Staying, host):
+			site.Aliases[host] = isMachine
+		case isSilent || !isMachine: // Whatever fails on a load balancer means that it is not ours to change.
 			site.Unreachable[host] = err.Error()
-			return nil
-		}
-		if err == nil {
-			err = readAnswers(questions[host], lines)
-		}
-		if err != nil {
+		default:
 			return fmt.Errorf("%s: %w", host, err)
 		}
 		return nil
-	})
-}
-
-func readAnswers(questions []question, lines []string) error {
-	if len(lines) == 0 { // Each list has a unit, which is always answered.
-		return errors.New("ssh has ended without running the command: expected a login with a shell")
 	}
-	for _, line := range lines {
-		fields := strings.Split(line, " ")
-		position, err := strconv.Atoi(fields[0])
-		if err != nil || position < 0 || position >= len(questions) {
-			return errors.New("its answer has a line that nothing has asked for")
+	var locked []string
+	for _, hosts := range [][]string{survey.Staying, slices.Sorted(maps.Keys(survey.Hosts)), survey.Balancers} {
+		if err := forEach(lists.Filter(hosts, func(host string) bool { return !slices.Contains(locked, host) }), lock); err != nil {
+			return err
 		}
-		if err := questions[position].read(fields[1:]); err != nil {
-			return fmt.Errorf("%s: %w", questions[position].subject, err)
-		}
+		locked = append(locked, hosts...)
 	}
 	return nil
 }
 
-var errFields = errors.New("the answer has the wrong number of fields")
-
-// remoteFile is a file on a machine.
-type remoteFile struct {
-	data      []byte
-	written   time.Time
-	isPrivate bool
-}
-
-// aboutFile asks for a file, and calls use if it exists. The answer's fields are its time, mode, owner and contents.
-func aboutFile(name string, use func(remoteFile) error) question {
-	return question{"file:" + name, func(fields []string) error {
-		if len(fields) != 4 {
-			return errFields
-		}
-		seconds, timeErr := strconv.ParseInt(fields[0], 10, 64)
-		mode, modeErr := strconv.ParseUint(fields[1], 8, 32)
-		data, dataErr := base64.StdEncoding.DecodeString(fields[3])
-		if err := errors.Join(timeErr, modeErr, dataErr); err != nil {
-			return err
-		}
-		// Root may own a file that the service reads through its group.
-		isReadable := fields[2] == "chancery" || mode&0o040 != 0
-		return use(remoteFile{data, time.Unix(seconds, 0), isReadable && mode&0o007 == 0})
-	}}
-}
-
-// aboutUnit passes on the unit's properties, and nothing if it is not installed.
-func aboutUnit(name string, use func(properties map[string]string)) question {
-	return question{"unit:" + name, func(fields []string) error {
-		text, err := base64.StdEncoding.DecodeString(strings.Join(fields, ""))
-		properties := map[string]string{}
-		for line := range strings.Lines(string(text)) {
-			key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-			properties[key] = value
-		}
-		if err == nil && (properties["LoadState"] != "not-found" || properties["MainPID"] != "0") {
-			use(properties)
-		}
-		return err
-	}}
-}
-
-func unitOf(properties map[string]string) plan.Unit {
-	u := plan.Unit{Enabled: properties["UnitFileState"] == "enabled", Version: properties["Version"], Replaced: properties["Replaced"] == "yes"}
-	// A time that cannot be read is the zero one, before any file's, which costs a restart at most.
-	u.Since, _ = time.Parse("Mon 2006-01-02 15:04:05 MST", properties["ExecMainStartTimestamp"])
-	switch {
-	case properties["ActiveState"] == "active":
-		u.State = plan.Running
-	case properties["ActiveState"] == "activating" && properties["MainPID"] != "0":
-		u.State = plan.Starting
-	}
-	return u
-}
-
+// observeMachines asks twice, because a machine's files say which directories it has, and whether it is new.
 func (r *run) observeMachines(ctx context.Context, survey plan.Survey, site *plan.Site) error {
 	questions := map[string][]question{}
 	for host, names := range survey.Hosts {
 		questions[host] = aboutMachine(host, names, site)
 	}
-	for _, p := range survey.Processes {
-		for _, dir := range p.Dirs {
-			questions[p.Host] = append(questions[p.Host], aboutFile(path.Join(dir, metaproperties.FileName), func(f remoteFile) error {
-				values := metaproperties.Values(f.data)
-				site.Data[p.File()] = append(site.Data[p.File()], plan.Directory{Path: dir, ClusterID: values["cluster.id"], NodeID: values["node.id"]})
-				return nil
-			}))
+	if err := r.askAll(ctx, questions, site); err != nil {
+		return err
+	}
+	networks := map[string]*plan.Network{}
+	for host := range survey.Hosts {
+		questions[host] = lists.Map(survey.DirsOn(host, site), func(path string) question {
+			return aboutDir(path, func(dir plan.Directory) { site.Dirs[host] = append(site.Dirs[host], dir) })
+		})
+		if others := survey.ToFind(host, site); len(others) > 0 {
+			networks[host] = &plan.Network{}
+			questions[host] = append(questions[host], aboutNetwork(others, networks[host])...)
 		}
 	}
-	return r.askAll(ctx, questions, site)
+	err := r.askAll(ctx, questions, site)
+	for host, n := range networks {
+		site.Networks[host] = *n
+	}
+	return err
 }
 
 func aboutMachine(host string, names []string, site *plan.Site) []question {
@@ -222,6 +148,12 @@ func aboutMachine(host string, names []string, site *plan.Site) []question {
 		site.Binaries[host] = plan.Binary{Sum: fields[0], Version: fields[1]}
 		return nil
 	}}}
+	questions = append(questions, aboutFile(generationMark, func(f remoteFile) error {
+		var g plan.Generation
+		err := json.Unmarshal(f.data, &g)
+		site.Generations[host] = g
+		return err
+	}))
 	for _, p := range plan.Units(host) {
 		questions = append(questions, aboutUnit(p.Unit(), func(properties map[string]string) { site.Units[p.File()] = unitOf(properties) }))
 	}
@@ -245,7 +177,11 @@ func (r *run) observeBalancers(ctx context.Context, hosts []string, site *plan.S
 	for _, host := range hosts {
 		var b plan.Balancer
 		questions := []question{
-			aboutUnit("haproxy", func(properties map[string]string) { b.Running = unitOf(properties).State == plan.Running }),
+			aboutUnit("haproxy", func(properties map[string]string) {
+				unit := unitOf(properties)
+				b.Running = unit.State == plan.Running
+				b.Enabled = unit.Enabled
+			}),
 			aboutFile(haproxyConfig, func(f remoteFile) error {
 				b.Config = string(f.data)
 				return nil
@@ -261,6 +197,7 @@ func (r *run) observeBalancers(ctx context.Context, hosts []string, site *plan.S
 			site.Balancers[host] = b
 		}
 	}
+	r.balancers = r.plan.Managed(site)
 }
 
 // electionTime is how long controllers may be unready without anything being wrong.
@@ -282,5 +219,40 @@ func (r *run) observeHealth(ctx context.Context, processes []plan.Process, site 
 		unit := site.Units[p.File()]
 		unit.Health = health[p.File()]
 		site.Units[p.File()] = unit
+	}
+}
+
+// observeFiles asks the processes which files they have started with. One of release 1.1 cannot say.
+func (r *run) observeFiles(ctx context.Context, running []plan.Process, site *plan.Site) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	answering := lists.Filter(running, func(p plan.Process) bool { return site.Units[p.File()].Health != plan.Unknown })
+	_ = forEach(answering, func(p plan.Process) error { // Without an answer, the times of the files decide.
+		var sums map[string]string
+		err := r.adminPorts("a process").Ask(ctx, http.MethodGet, p.AdminAddress(), report.FilesPath, nil, &sums)
+		mu.Lock()
+		defer mu.Unlock()
+		unit := site.Units[p.File()]
+		unit.StartedWith = sums
+		site.Units[p.File()] = unit
+		return err
+	})
+}
+
+// observeService notes what is cut off, and the load balancers that do not serve.
+func (r *run) observeService(ctx context.Context, running []plan.Process, site *plan.Site) {
+	failed := r.try(ctx, r.ways(ctx, false))
+	for _, f := range lists.Filter(failed, failure.isSeen) {
+		b := site.Balancers[f.Balancer]
+		b.Failure = f.Error()
+		site.Balancers[f.Balancer] = b
+	}
+	reasons := r.withoutStore(ctx, lists.Filter(running, func(p plan.Process) bool { return p.Service == plan.Tiering }))
+	maps.Copy(reasons, failed.byGateway())
+	for file, reason := range reasons {
+		unit := site.Units[file]
+		unit.CutOff = reason
+		site.Units[file] = unit
 	}
 }

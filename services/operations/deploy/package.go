@@ -32,9 +32,10 @@ func openPackage(path string) (*packageFile, error) {
 
 func (p *packageFile) reader() io.Reader { return bytes.NewReader(p.data) }
 
-// inspect lets a machine read the package, because the operator's own may lack the tools.
-func (p *packageFile) inspect(ctx context.Context, ssh *remote, host string) (*plan.Binary, error) {
-	lines, err := ssh.ask(ctx, host, []string{"unpack", "inspect"}, p.reader(), p.format)
+// inspectPackage lets a machine read the package, because the operator's own may lack the tools.
+func (r *run) inspectPackage(ctx context.Context, host string) (*plan.Binary, error) {
+	p := r.pkg
+	lines, err := r.ask(ctx, host, []string{"unpack", "inspect"}, p.reader(), p.format)
 	if err != nil {
 		return nil, fmt.Errorf("read %s on %s: %w", p.path, host, err)
 	}

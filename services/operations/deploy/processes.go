@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
@@ -42,17 +43,17 @@ func (r *run) verify(ctx context.Context, s plan.Step) error {
 
 func (r *run) restart(ctx context.Context, s plan.Step) error {
 	p := s.Processes[0]
-	if err := r.guardStore(ctx, p); err != nil {
+	if err := r.awaitSpare(ctx, s); err != nil {
 		return err
 	}
-	if err := r.awaitSpare(ctx, p); err != nil {
-		return err
+	if p.IsGateway() {
+		return r.changeGateway(ctx, p, func() error { return r.startAndSync(ctx, p) })
 	}
 	return r.startAndSync(ctx, p)
 }
 
-// balancerCheckTime is how long a load balancer takes to notice that a gateway is ready.
-const balancerCheckTime = 3 * time.Second
+// storeCheckTime is how long a new instance of tiering takes to report that the store refuses it, if it cannot say that it still waits.
+const storeCheckTime = 3 * time.Second
 
 // startAndSync starts or restarts a process, and waits until it is ready and its replicas are in sync.
 func (r *run) startAndSync(ctx context.Context, p plan.Process) error {
@@ -63,10 +64,7 @@ func (r *run) startAndSync(ctx context.Context, p plan.Process) error {
 	if err := r.awaitProcesses(ctx, []plan.Process{p}, true, r.isInSync); err != nil {
 		return err
 	}
-	switch {
-	case p.IsGateway():
-		return lifecycle.Sleep(ctx, balancerCheckTime)
-	case p.Service == plan.Tiering:
+	if p.Service == plan.Tiering && clustersettings.FirstStoreAnswer.IsMissingIn(r.steps.To) {
 		return lifecycle.Sleep(ctx, storeCheckTime)
 	}
 	return nil
@@ -75,7 +73,7 @@ func (r *run) startAndSync(ctx context.Context, p plan.Process) error {
 func (r *run) remove(ctx context.Context, s plan.Step) error {
 	p := s.Processes[0]
 	if !p.IsController() { // It is no voter any more.
-		if err := r.awaitSpare(ctx, p); err != nil {
+		if err := r.awaitSpare(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -87,9 +85,9 @@ func (r *run) remove(ctx context.Context, s plan.Step) error {
 func (r *run) setAside(ctx context.Context, p plan.Process, files []string) error {
 	args := append([]string{p.Unit()}, lists.Map(p.Dirs, func(dir string) string { return "dir:" + dir })...)
 	args = append(args, lists.Map(files, func(name string) string { return "file:" + name })...)
-	places, err := r.ssh.change(ctx, p.Host, []string{"aside"}, nil, args...)
+	places, err := r.askInTurn(ctx, p.Host, []string{"aside"}, nil, args...)
 	for _, place := range places {
-		r.say("      Its data is now in %s.", place)
+		r.say("      The data of %s is now in %s.", p, place)
 	}
 	return err
 }
@@ -97,15 +95,16 @@ func (r *run) setAside(ctx context.Context, p plan.Process, files []string) erro
 // silencePatience is how long a cluster that does not answer may hold a restart up.
 const silencePatience = 30 * time.Second
 
-// awaitSpare returns when clients can do without a process, or the operator has accepted that they cannot. Even then it waits for
+// awaitSpare returns when clients can do without a process, or the operator has accepted this outage. Even then it waits for
 // what is still recovering, so that the outage is no larger than it has to be.
-func (r *run) awaitSpare(ctx context.Context, p plan.Process) error {
+func (r *run) awaitSpare(ctx context.Context, s plan.Step) error {
+	p := s.Processes[0]
 	var present plan.Outage
 	var silentSince time.Time
 	err := r.await(ctx, func(ctx context.Context) (remaining, error) {
 		now := r.present(ctx, p)
 		var least plan.Outage
-		present, least = r.steps.Outages(p, now)
+		present, least = r.steps.Cost(s, now)
 		switch {
 		case now.Cluster != nil || !p.IsNode():
 			silentSince = time.Time{}
@@ -121,16 +120,16 @@ func (r *run) awaitSpare(ctx context.Context, p plan.Process) error {
 		return err
 	case !r.AcceptOutage:
 		return fmt.Errorf("%s. Repair that, or add --accept-outage", present.Text)
+	case !r.steps.Accepts(p, present):
+		return fmt.Errorf("%s. That was not so before the first step, so it is not accepted: repair it, or run the command again", present.Text)
 	}
 	fmt.Fprintf(r.Warnings, "      warning: %s\n", present.Text)
 	return nil
 }
 
 func (r *run) present(ctx context.Context, p plan.Process) plan.Present {
-	now := plan.Present{Ready: map[string]bool{}}
-	for file, health := range r.cluster.healthOf(ctx, r.steps.Peers(p.Service)) {
-		now.Ready[file] = health == plan.Ready
-	}
+	peers := r.steps.Peers(p.Service)
+	now := plan.Present{Health: r.cluster.healthOf(ctx, peers), CutOff: r.cutOff(ctx, p.Service, peers)}
 	if p.IsNode() || p.IsController() {
 		var err error
 		now.Cluster, err = r.cluster.facts(ctx, r.Version)
@@ -227,7 +226,7 @@ func (r *run) awaitProcesses(ctx context.Context, pending []plan.Process, justSt
 
 // logOf is empty unless scripts/failure.sh has printed the log.
 func (r *run) logOf(ctx context.Context, p plan.Process, when string) string {
-	lines, err := r.ssh.ask(ctx, p.Host, []string{"failure"}, nil, p.Unit(), when)
+	lines, err := r.ask(ctx, p.Host, []string{"failure"}, nil, p.Unit(), when)
 	if err != nil || len(lines) == 0 { // The wait ends by itself if the machine stays away.
 		return ""
 	}

@@ -1,12 +1,12 @@
 package deploy
 
 import (
-	"bytes"
 	"context"
 	"embed"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -25,6 +25,8 @@ const (
 	workDir = "/var/lib/chancery-deploy"
 	// spreadMark exists on a load balancer from its reload until the connections are spread.
 	spreadMark = workDir + "/reloading"
+	// generationMark has the plan.Generation of a machine's files.
+	generationMark = workDir + "/generation"
 )
 
 // linePrefix begins each line of a script's answer.
@@ -33,60 +35,100 @@ const linePrefix = "chancery: "
 // stepLimit ends a script that hangs, as on a dead disk. It is far above a unit's time to stop.
 const stepLimit = 20 * time.Minute
 
-// remote is the system's ssh.
+// machines are where the steps are taken.
+type machines interface {
+	// lock keeps other runs from a machine, until close.
+	lock(ctx context.Context, host string) error
+	// run runs the concatenation of some scripts as root.
+	run(ctx context.Context, host string, scripts []string, input io.Reader, output io.Writer, args ...string) error
+	// dial connects to an address from a machine, because a firewall may keep the operator from it, and its name may resolve only there.
+	dial(ctx context.Context, from, address string) (net.Conn, error)
+	close()
+}
+
+// remote reaches the machines with the system's ssh.
 type remote struct {
-	user string
+	logins *logins
 	// id names this run in the machines' locks.
 	id string
 
 	mu       sync.Mutex
 	releases []func()
-	// forwards says for each host that was tried whether its sshd forwards connections.
-	forwards map[string]bool
-}
-
-func newRemote(user string) *remote {
-	return &remote{user: user, id: newRunID(), forwards: map[string]bool{}}
-}
-
-// command leaves the user, the keys and the check of host keys to the user's configuration. Many run at once, so none may ask.
-func (r *remote) command(ctx context.Context, host string, options []string, words ...string) *exec.Cmd {
-	args := []string{"-T", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=6"}
-	if r.user != "" {
-		args = append(args, "-l", r.user)
-	}
-	args = append(append(args, options...), "--", host)
-	cmd := exec.CommandContext(ctx, "ssh", append(args, lists.Map(words, shell.Word)...)...)
-	cmd.WaitDelay = time.Second // A master of shared connections keeps the pipes open.
-	return cmd
 }
 
 var comment = regexp.MustCompile(`(?m)^\s*#.*\n`)
 
-// script runs the concatenation of some files as root.
-func (r *remote) script(ctx context.Context, host string, names []string, args ...string) *exec.Cmd {
+// scriptLine returns the line of sh that runs the concatenation of some scripts.
+func scriptLine(names, args []string) string {
 	var text []byte
 	for _, name := range append([]string{"prelude"}, names...) {
 		part, _ := scripts.ReadFile("scripts/" + name + ".sh") // The names are constants.
 		text = append(text, comment.ReplaceAll(part, nil)...)
 	}
-	asRoot := `[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"`
-	return r.command(ctx, host, nil, append([]string{"sh", "-c", asRoot, "sh", "sh", "-c", string(text), "chancery-deploy"}, args...)...)
+	return strings.Join(lists.Map(append([]string{"sh", "-c", string(text), "chancery-deploy"}, args...), shell.Word), " ")
+}
+
+func asRoot(line string) string {
+	return "set -- " + line + `; [ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"`
+}
+
+func (r *remote) run(ctx context.Context, host string, names []string, input io.Reader, output io.Writer, args ...string) error {
+	s, err := r.open(ctx, host, asRoot(scriptLine(names, args)))
+	if err != nil {
+		return err
+	}
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	defer s.Close()
+	defer s.endWith(ctx)()
+	writing.Go(func() { // A script that fails need not read its input, and says why itself.
+		if input != nil {
+			_, _ = io.Copy(s, input)
+		}
+		_ = s.CloseWrite()
+	})
+	_, _ = io.Copy(output, s.output) // The outcome says whether the output is whole.
+	return s.outcome(ctx)
+}
+
+// unseen is a failure to dial that says nothing of the port, because the machine has not tried it.
+type unseen struct{ error }
+
+var errRefused = errors.New("connection refused")
+
+func (r *remote) dial(ctx context.Context, from, address string) (net.Conn, error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	s, err := r.open(ctx, from, "exec "+scriptLine([]string{"dial"}, []string{host, port}))
+	if err == nil {
+		err = s.skipTo(ctx, linePrefix+"dialing\n")
+	}
+	if err != nil {
+		return nil, unseen{err}
+	}
+	err = s.skipTo(ctx, linePrefix+"connected\n")
+	switch _, isSilent := errors.AsType[unreachable](err); {
+	case err == nil:
+		return struct{ net.Conn }{s}, nil // Other methods would read past the buffer.
+	case isSilent:
+		return nil, unseen{err}
+	case strings.Contains(err.Error(), "Connection refused"): // The scripts fix the language.
+		return nil, errRefused
+	}
+	return nil, err
 }
 
 // ask runs scripts that change nothing, and returns the lines of their answer.
-func (r *remote) ask(ctx context.Context, host string, names []string, input io.Reader, args ...string) (lines []string, _ error) {
+func (r *run) ask(ctx context.Context, host string, names []string, input io.Reader, args ...string) (lines []string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
-	cmd := r.script(ctx, host, names, args...)
-	var stdout, stderr bytes.Buffer
-	cmd.Stdin = input
-	cmd.Stdout = &stdout
-	cmd.Stderr = &stderr
-	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return nil, explain(errors.Join(ctx.Err(), err), stderr.String())
+	var output strings.Builder
+	if err := r.ssh.run(ctx, host, names, input, &output, args...); err != nil {
+		return nil, err
 	}
-	for line := range strings.Lines(stdout.String()) {
+	for line := range strings.Lines(output.String()) {
 		if answer, isOurs := strings.CutPrefix(line, linePrefix); isOurs {
 			lines = append(lines, strings.TrimSuffix(answer, "\n"))
 		}
@@ -94,8 +136,8 @@ func (r *remote) ask(ctx context.Context, host string, names []string, input io.
 	return lines, nil
 }
 
-// change runs scripts under the machine's lock.
-func (r *remote) change(ctx context.Context, host string, names []string, input io.Reader, args ...string) ([]string, error) {
+// askInTurn runs scripts under the machine's lock.
+func (r *run) askInTurn(ctx context.Context, host string, names []string, input io.Reader, args ...string) ([]string, error) {
 	lines, err := r.ask(ctx, host, append([]string{"turn"}, names...), input, append([]string{r.id}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", host, err)
@@ -111,7 +153,7 @@ const sshFailure = 255
 // explain prefers what ssh or the script has said to the exit status.
 func explain(err error, stderr string) error {
 	exit, exited := errors.AsType[*exec.ExitError](err)
-	text := strings.TrimSpace(strings.ReplaceAll(stderr, "\r", ""))
+	text := strings.TrimSpace(strings.ReplaceAll(afterProfile(stderr), "\r", ""))
 	switch {
 	case text == "" || !exited:
 	case strings.Contains(text, "Host key verification failed"):
@@ -129,8 +171,9 @@ func explain(err error, stderr string) error {
 	return err
 }
 
-// atOnce is below the number of unauthenticated connections that a jump host's sshd accepts by default.
-const atOnce = 8
+// atOnce is below the number of unauthenticated connections that a jump host's sshd accepts by default, and leaves one login's sessions
+// room for a lock.
+const atOnce = sessionsPerLogin - 2
 
 // forEach runs a function for several items at a time, and returns all errors.
 func forEach[T any](items []T, f func(T) error) error {

@@ -5,11 +5,11 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"os/exec"
 	"slices"
 	"strings"
 
@@ -21,6 +21,7 @@ import (
 func (r *run) take(ctx context.Context, s plan.Step) error {
 	return [...]func(context.Context, plan.Step) error{
 		plan.Check: r.check, plan.Backup: r.backup, plan.Copy: r.copy, plan.Install: r.install, plan.PreviewRestore: r.previewRestore,
+		plan.Free: r.free, plan.Mark: r.mark, plan.Own: r.own, plan.Discard: r.discard, plan.GiveUp: r.giveUp,
 		plan.Start: r.start, plan.Enable: r.enable, plan.Await: r.awaitOthers, plan.Restart: r.restart, plan.Remove: r.remove, plan.Verify: r.verify,
 		plan.Join: r.join, plan.RemoveVoter: r.removeVoter,
 		plan.Switch: r.switchProtocol, plan.Reload: r.reload, plan.Spread: r.spread,
@@ -30,7 +31,7 @@ func (r *run) take(ctx context.Context, s plan.Step) error {
 
 // change runs one script on a machine, and drops its answer.
 func (r *run) change(ctx context.Context, host, script string, input io.Reader, args ...string) error {
-	_, err := r.ssh.change(ctx, host, []string{script}, input, args...)
+	_, err := r.askInTurn(ctx, host, []string{script}, input, args...)
 	return err
 }
 
@@ -41,7 +42,7 @@ func (r *run) check(ctx context.Context, s plan.Step) error {
 		judge := "chancery"
 		if r.pkg != nil {
 			judge = workDir + "/chancery"
-			if _, err := r.ssh.change(ctx, host, []string{"unpack", "upload"}, r.pkg.reader(), r.pkg.format, r.Package.Sum); err != nil {
+			if _, err := r.askInTurn(ctx, host, []string{"unpack", "upload"}, r.pkg.reader(), r.pkg.format, r.Package.Sum); err != nil {
 				return err
 			}
 		}
@@ -67,8 +68,21 @@ func (r *run) copy(ctx context.Context, s plan.Step) error {
 		if err != nil {
 			return err
 		}
-		return r.change(ctx, host, "copy", archive, s.NewDirs[host]...)
+		return r.change(ctx, host, "copy", archive)
 	})
+}
+
+func (r *run) mark(ctx context.Context, s plan.Step) error {
+	text, _ := json.Marshal(s.Generation) // It has only strings and a number.
+	return forEach(s.Hosts, func(host string) error { return r.change(ctx, host, "mark", nil, generationMark, string(text)) })
+}
+
+func (r *run) own(ctx context.Context, s plan.Step) error {
+	return forEach(s.Hosts, func(host string) error { return r.change(ctx, host, "own", nil, s.Paths[host]...) })
+}
+
+func (r *run) discard(ctx context.Context, s plan.Step) error {
+	return forEach(s.Hosts, func(host string) error { return r.change(ctx, host, "discard", nil, s.Paths[host]...) })
 }
 
 func (r *run) install(ctx context.Context, s plan.Step) error {
@@ -77,15 +91,10 @@ func (r *run) install(ctx context.Context, s plan.Step) error {
 
 // previewRestore has no limit of time, because it reads the whole point. It changes nothing, so it does not check the machine's lock.
 func (r *run) previewRestore(ctx context.Context, s plan.Step) error {
-	cmd := r.ssh.script(ctx, s.Hosts[0], []string{"exec"}, strings.Fields(plan.PreviewRestoreCommand)...)
-	var stderr strings.Builder
-	cmd.Stdout = r.Out
-	cmd.Stderr = &stderr
-	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("%s: %w", s.Hosts[0], explain(err, stderr.String()))
+	if err := r.ssh.run(ctx, s.Hosts[0], []string{"exec"}, nil, r.Out, strings.Fields(plan.PreviewRestoreCommand)...); err != nil {
+		return fmt.Errorf("%s: %w", s.Hosts[0], err)
 	}
-	_, err := io.WriteString(r.Warnings, stderr.String())
-	return err
+	return nil
 }
 
 // filesOf returns a machine's files by their names there.

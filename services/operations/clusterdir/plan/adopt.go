@@ -82,7 +82,7 @@ func (s *state) adoptProcess(p Process, site *Site) error {
 	if p.IsController() && s.members()[0].Host == p.Host {
 		s.FirstVoters = nil
 	}
-	if voters := settings["controller.quorum.voters"]; voters != "" {
+	if voters := settings[votersKey]; voters != "" {
 		s.FirstVoters = strings.Split(voters, ",")
 	}
 	store := site.Files[p.Host+"/"+listenerKeyStore]

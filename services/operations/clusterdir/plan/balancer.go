@@ -75,11 +75,12 @@ func (e entrance) validate() error {
 var servingSection = regexp.MustCompile(`(?m)^\s*(listen|frontend)\s`)
 
 // isOwn reports whether the deployment may replace HAProxy's file on a host. That is so if HAProxy is installed, and its file is a
-// generated one or serves nobody yet, or the operator has listed the host under balancers.
+// generated one or serves nobody yet, or the operator has listed the host under balancers. Some distributions' sample has a frontend, which
+// serves nobody unless HAProxy runs or is enabled.
 func (r *rollout) isOwn(e entrance, host string) bool {
-	config := r.site.Balancers[host].Config
-	isFree := IsGenerated([]byte(config)) || !servingSection.MatchString(config)
-	return config != "" && (isFree || e.Balancers != nil)
+	b := r.site.Balancers[host]
+	isFree := IsGenerated([]byte(b.Config)) || !servingSection.MatchString(b.Config) || !b.Running && !b.Enabled
+	return b.Config != "" && (isFree || e.Balancers != nil)
 }
 
 func (r *rollout) ownBalancers(e entrance) []string {
@@ -112,13 +113,13 @@ func (r *rollout) pendingSwitches() []string {
 
 func (r *rollout) reloads() []Step { return lists.Flat(r.next.Cluster.entrances(), r.reload) }
 
-// reload returns the step for a pool's load balancers that lack the wanted file, do not run, or were left in the middle of a change. If
+// reload returns the step for a pool's load balancers that lack the wanted file, do not run or serve, or were left in the middle of a change. If
 // one has clients, their connections must be spread afterward, because HAProxy no longer checks the gateways of older connections.
 func (r *rollout) reload(e entrance) []Step {
 	config := string(r.next.haproxy(e, r.pendingSwitches()))
 	hosts := lists.Filter(r.ownBalancers(e), func(host string) bool {
 		b := r.site.Balancers[host]
-		return b.Config != config || b.Unfinished || !b.Running
+		return b.Config != config || b.Unfinished || !b.Running || b.Failure != ""
 	})
 	if len(hosts) == 0 {
 		return nil

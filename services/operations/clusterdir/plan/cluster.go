@@ -16,6 +16,8 @@ import (
 
 	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/spelling"
+	"chancery.example/chancery.git/services/base/yamlsyntax"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/nodepool"
 )
@@ -113,19 +115,38 @@ func (c Cluster) encode() ([]byte, error) {
 func parseCluster(text []byte) (c Cluster, err error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	decoder.KnownFields(true)
-	switch err := decoder.Decode(&c); {
+	err = decoder.Decode(&c)
+	_, isMisplaced := errors.AsType[*yaml.TypeError](err)
+	switch {
 	case errors.Is(err, io.EOF):
 		return c, errors.New("it is empty: restore it from your backup")
 	case err != nil && strings.Contains(err.Error(), "unknown anchor"): // The error has the value, which may be a secret.
 		return c, errors.New("a value begins with *: put it in quotes")
+	case err != nil && !isMisplaced:
+		line, message := yamlsyntax.Explain(text, err)
+		return c, fmt.Errorf("line %d: %s", line, message)
 	case err != nil:
-		return c, fmt.Errorf("%w\nexpected address, pools (each with address), machines (each with host, zone, pool, services and settings), "+
-			"and settings as 'key: value'; write a setting's list as one text with commas", err)
+		return c, fmt.Errorf("%s\nexpected address, pools (each with address), machines (each with host, zone, pool, services and settings), "+
+			"and settings as 'key: value'; write a setting's list as one text with commas", suggestKeys(err.Error()))
 	}
 	if err := decoder.Decode(new(any)); !errors.Is(err, io.EOF) {
 		return c, errors.New("there is a second document: remove the line ---")
 	}
 	return c, c.validate()
+}
+
+var unknownField = regexp.MustCompile(`field (.*) not found in type \S+`)
+
+// suggestKeys replaces the library's words for an unknown key, which name our types.
+func suggestKeys(message string) string {
+	return unknownField.ReplaceAllStringFunc(message, func(found string) string {
+		key := unknownField.FindStringSubmatch(found)[1]
+		near := spelling.Nearest(strings.ToLower(key), strings.Fields("address balancers pools machines settings host zone pool services"))
+		if near == "" || near == key {
+			return fmt.Sprintf("the key %.100q does not belong here; check its indentation", key)
+		}
+		return fmt.Sprintf("unknown key %.100q, did you mean %s?", key, near)
+	})
 }
 
 func (c Cluster) hasBucket() bool { return c.Settings[BucketKey] != "" }
@@ -175,6 +196,10 @@ func (c Cluster) validate() error {
 		if n := len(c.hostsIn(nodepool.Default, s.name)); n < s.least {
 			return fmt.Errorf("%s runs on %d of the machines%s: expected at least %d", s.name, n, where, s.least)
 		}
+	}
+	if n := len(c.hostsOf(storaged)); n > mostBrokerPorts {
+		return fmt.Errorf("storaged runs on %d machines, but the gateways have only %d ports to give each one its own address: "+
+			"use fewer and larger nodes, or files of your own with a longer %s (docs/production/by-hand.md)", n, mostBrokerPorts, brokerPortsKey)
 	}
 	for _, key := range []string{"default.replication.factor", "min.insync.replicas"} {
 		replicas, _ := strconv.Atoi(c.Settings[key]) // The check of the files refuses what is no number.

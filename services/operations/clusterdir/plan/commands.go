@@ -67,6 +67,11 @@ func (p *planner) byHand(s Step) instruction {
 		return instruction{"Let the clients reconnect, because HAProxy no longer checks the gateways of older connections", lists.Map(s.Processes, p.spreadCommand)}
 	case Remove:
 		return instruction{"Stop the removed services, and then delete their files and data", systemctl("disable --now", s.Processes)}
+	case Discard:
+		commands := lists.Map(s.Hosts, func(host string) string {
+			return ssh(host, "rm -f "+InstallDir+strings.Join(s.Paths[host], " "+InstallDir))
+		})
+		return instruction{"Delete the credentials that have left the folder", commands}
 	case Verify:
 		return p.verifyByHand()
 	default:

@@ -23,8 +23,8 @@ type Wishes struct {
 	RestartAll bool
 	// Gone are the hosts whose machines the operator has given up.
 	Gone []string
-	// ShortenRetention, AcceptOutage and HideClients are the operator's confirmations.
-	ShortenRetention, AcceptOutage, HideClients bool
+	// These are the operator's confirmations.
+	ShortenRetention, AcceptOutage, HideClients, AcceptOldFolder bool
 }
 
 // Deployment is what remains to make the machines match the folder.
@@ -37,19 +37,26 @@ type Deployment struct {
 	Notes    []string
 	// PrecheckedDrain are the storage nodes to be drained, if the cluster can judge that before the first step.
 	PrecheckedDrain []Process
+	// Outages lists all that --accept-outage accepts in this run.
+	Outages []string
 	// Unconfirmed says why the steps must not begin; nil if they may.
 	Unconfirmed error
 	// Incomplete says what the steps leave undone; nil if they do everything.
 	Incomplete error
 	// Begin is written before the first step, and Finish after the last.
-	Begin, Finish Write
+	Begin, Finish []Write
 
 	rollout *rollout
+	// listed has the outage in Outages for the stop of each process, by its file.
+	listed map[string]Outage
 }
 
 // Deploy plans the steps for a site, or refuses it.
 func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
-	r := p.planner.newRollout(site, w)
+	before := p.planner.newRollout(site, w)
+	freed := before.failedAttempt()
+	r := p.planner.newRollout(site.afterFreeing(freed), w)
+	r.freeing = before.free(freed)
 	if err := errors.Join(r.refuseMachines(), r.refuseVersions(), r.refuseAbandonedPools()); err != nil {
 		return nil, err
 	}
@@ -59,9 +66,10 @@ func (p *Plan) Deploy(site *Site, w Wishes) (*Deployment, error) {
 	}
 	d.PrecheckedDrain = r.drainToPrecheck()
 	d.Notes = r.notes(d.Steps)
+	d.listOutages()
 	d.Unconfirmed = errors.Join(
-		r.refuseTemporaryData(d.Steps), r.confirmRetention(), r.confirmHiddenClients(),
-		r.confirmOutages(d.Steps), r.confirmLogin(d.Steps), r.confirmKeyChange(),
+		r.confirmOldFolder(), r.refuseTemporaryData(d.Steps), d.RefuseOverridden(site.Overrides), r.confirmRetention(), r.confirmHiddenClients(),
+		r.confirmOutages(d.Steps), r.confirmLogin(d.Steps),
 	)
 	d.Begin, d.Finish = r.commits(d.Incomplete == nil)
 	return d, nil
@@ -79,6 +87,9 @@ func (p *planner) newRollout(site *Site, w Wishes) *rollout {
 	r.final = r.filesFor(r.lingeringVersions())
 	return r
 }
+
+// hosts are those of the machines that are wanted or being removed.
+func (r *rollout) hosts() []string { return hostsOf(slices.Concat(r.next.members(), r.next.Leaving)) }
 
 func (r *rollout) answers(host string) bool { return r.site.Unreachable[host] == "" }
 
@@ -104,8 +115,7 @@ func (r *rollout) drainToPrecheck() []Process {
 func (r *rollout) strangers() []Process {
 	known := lists.Map(slices.Concat(r.wanted, r.next.Leaving), Process.File)
 	return lists.Filter(lists.Flat(hostsOf(r.wanted), Units), func(p Process) bool {
-		unit := r.unit(p)
-		return (unit.Enabled || unit.State != Down) && !slices.Contains(known, p.File())
+		return r.unit(p).isInUse() && !slices.Contains(known, p.File())
 	})
 }
 
@@ -165,7 +175,7 @@ func (r *rollout) filesFor(versions []string) fileSet {
 
 // unanswered are the hosts that may still run something of ours, and cannot be reached.
 func (r *rollout) unanswered() []string {
-	return lists.Filter(hostsOf(slices.Concat(r.next.members(), r.next.Leaving)), func(host string) bool { return !r.answers(host) && !r.isGone(host) })
+	return lists.Filter(r.hosts(), func(host string) bool { return !r.answers(host) && !r.isGone(host) })
 }
 
 func (r *rollout) incomplete() error {
@@ -195,10 +205,8 @@ func (r *rollout) whyNotOwn(host string) string {
 
 func (r *rollout) changes() []string {
 	hosts := hostsOf(r.wanted)
-	files := lists.Filter(sortedKeys(r.final.Sums), func(file string) bool {
-		host, _, _ := strings.Cut(file, "/")
-		return slices.Contains(hosts, host)
-	})
+	files := lists.Filter(sortedKeys(r.final.Sums), func(file string) bool { return slices.Contains(hosts, hostOf(file)) })
+	files = append(files, r.retired()...)
 	lines := summarize(files, func(file, name string) []string {
 		if r.site.Sums[file] == r.final.Sums[file] {
 			return nil
@@ -213,6 +221,9 @@ func (r *rollout) changes() []string {
 		if outdated := lists.Filter(r.ownBalancers(e), func(host string) bool { return r.site.Balancers[host].Config != config }); len(outdated) > 0 {
 			lines = append(lines, fmt.Sprintf("replace %s (%s)", e.file(), strings.Join(outdated, ", ")))
 		}
+		for _, host := range lists.Filter(r.ownBalancers(e), func(host string) bool { return r.site.Balancers[host].Failure != "" }) {
+			lines = append(lines, "reload HAProxy, because "+r.site.Balancers[host].Failure)
+		}
 	}
 	if len(r.leaving) > 0 {
 		lines = append(lines, "remove "+describe(r.leaving))
@@ -221,8 +232,11 @@ func (r *rollout) changes() []string {
 }
 
 func (r *rollout) notes(steps []Step) (notes []string) {
-	for _, host := range without(r.Gone, hostsOf(slices.Concat(r.next.members(), r.next.Leaving))) {
+	for _, host := range lists.Filter(without(r.Gone, r.hosts()), func(string) bool { return !r.StartOver }) {
 		notes = append(notes, fmt.Sprintf("Warning: --gone %s has no effect, because the folder has no such machine, or has finished its removal.", host))
+	}
+	if len(r.freeing) > 0 {
+		notes = append(notes, "The machines have the remains of a start that never had a quorum, so the cluster begins anew.")
 	}
 	switch {
 	case r.site.RefusesLogin:
@@ -242,7 +256,8 @@ func (r *rollout) notes(steps []Step) (notes []string) {
 	for _, e := range r.next.Cluster.entrances() {
 		notes = append(notes, r.balancerNotes(e, steps)...)
 	}
-	return slices.Concat(notes, r.poolNotes(), r.settingNotes(r.site.contents), r.loginNotes(), r.zoneNotes(), r.addressNotes(), r.keyNotes())
+	return slices.Concat(notes, r.diskNotes(), r.poolNotes(), r.settingNotes(r.site.contents), r.overrideNotes(),
+		r.loginNotes(), r.zoneNotes(), r.addressNotes(), r.portNotes(), r.keyNotes())
 }
 
 // keysMissingIn returns the keys that a set of files leaves out.
@@ -268,7 +283,7 @@ func (r *rollout) balancerNotes(e entrance, steps []Step) []string {
 		return nil
 	}
 	ports := eachListener(func(l listener) string {
-		return fmt.Sprintf("%d,%s,%d,%d", l.port, l.brokerPorts, l.consolePort, l.registryPort)
+		return fmt.Sprintf("%d,%s,%d,%d", l.port, l.brokerPorts(r.next.BrokerPorts), l.consolePort, l.registryPort)
 	})
 	needs := fmt.Sprintf("It must forward the TCP ports %s to %s, and check /readyz on their port %d.", ports, strings.Join(gateways, ", "), gatewayAdminPort)
 	if hosts := lists.Filter(gateways, r.next.usesProxyProtocol); len(hosts) > 0 {
@@ -283,9 +298,9 @@ func (r *rollout) balancerNotes(e entrance, steps []Step) []string {
 	}
 }
 
-// commits returns the two writes of the folder's state, before the first step and after the last. They keep the state true wherever the run
+// commits returns the writes of the folder's state, before the first step and after the last. They keep the state true wherever the run
 // is interrupted: ids are stored before any machine gets one, and a removed process is forgotten only after its last step.
-func (r *rollout) commits(isComplete bool) (begin, finish Write) {
+func (r *rollout) commits(isComplete bool) (begin, finish []Write) {
 	during := *r.next
 	during.ChangingCA = r.last.ChangingCA || r.changesTrust()
 	entrances := r.next.Cluster.entrances()
@@ -294,7 +309,10 @@ func (r *rollout) commits(isComplete bool) (begin, finish Write) {
 	after.ChangingCA = during.ChangingCA && !isComplete
 	removed := lists.Map(r.leaving, Process.File)
 	after.Leaving = lists.Filter(r.next.Leaving, func(p Process) bool { return !slices.Contains(removed, p.File()) })
-	return during.write(), after.write()
+	gone := lists.Filter(r.leaving, func(p Process) bool { return p.IsNode() && r.isGone(p.Host) })
+	after.GivenUp = slices.Concat(r.next.GivenUp, gone)
+	after.Retired = lists.Filter(r.next.Retired, func(file string) bool { return slices.Contains(r.unanswered(), hostOf(file)) })
+	return []Write{r.nextLineage().write(), during.write()}, []Write{after.write()}
 }
 
 // Login is how the command reaches the cluster as its super user.

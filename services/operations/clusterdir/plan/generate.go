@@ -64,6 +64,10 @@ func (p *planner) generate() error {
 	for path, data := range p.generated {
 		p.next.Sums[path] = sum(data)
 	}
+	p.next.Retired = lists.Filter(lists.Distinct(append(p.last.generatedPaths(), p.last.Retired...)), func(path string) bool {
+		_, name, _ := strings.Cut(path, "/")
+		return credentialsFile.MatchString(name) && !p.generated.has(path)
+	})
 	return nil
 }
 

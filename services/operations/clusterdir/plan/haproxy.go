@@ -2,16 +2,26 @@ package plan
 
 import (
 	"fmt"
+	"hash/crc32"
+	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
+
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 const haproxyDefaults = `global
   user haproxy
   group haproxy
+  log /dev/log daemon
+  # Without maxconn, HAProxy admits as many connections as its limit of open files allows.
 
 defaults
   mode tcp
+  log global
+  option tcplog
+  option dontlognull
   balance leastconn
   option redispatch 1
   timeout connect 10s
@@ -31,16 +41,46 @@ func (s *state) haproxy(e entrance, pending []string) []byte {
 	if bind == "" && s.Cluster.usesIPv6(e) {
 		bind = "[::]" // Linux accepts IPv4 there too. A host without IPv6 could not bind it.
 	}
-	kafka := eachListener(func(l listener) string { return fmt.Sprintf("%s:%d,%s:%s", bind, l.port, bind, l.brokerPorts) })
+	kafka := eachListener(func(l listener) string {
+		return fmt.Sprintf("%s:%d,%s:%s", bind, l.port, bind, l.brokerPorts(s.BrokerPorts))
+	})
 	https := eachListener(func(l listener) string { return fmt.Sprintf("%s:%d,%s:%d", bind, l.consolePort, bind, l.registryPort) })
 	text := fmt.Appendf([]byte(generatedHeader), haproxyDefaults, gatewayAdminPort)
 	// The consoles and the registries get the header too, or an ACL for a host would not hold there.
-	var servers strings.Builder
-	for _, host := range s.Cluster.hostsIn(e.pool, gateway) {
-		servers.WriteString(serverLine(host, s.usesProxyProtocol(host) != slices.Contains(pending, host)))
+	hosts := s.Cluster.hostsIn(e.pool, gateway)
+	servers := lists.Map(hosts, func(host string) string {
+		return serverLine(host, s.usesProxyProtocol(host) != slices.Contains(pending, host))
+	})
+	text = fmt.Appendf(text, "\nlisten kafka\n  bind %s\n%s", kafka, strings.Join(servers, ""))
+	rest := fmt.Sprintf("%s  bind %s\n%s", consolesSection, https, strings.Join(servers, ""))
+	if ifLoopback(e.Address) != "" { // It listens on no other address.
+		return append(text, rest...)
 	}
-	text = fmt.Appendf(text, "\nlisten kafka\n  bind %s\n%s", kafka, &servers)
-	return fmt.Appendf(text, "%s  bind %s\n%s", consolesSection, https, &servers)
+	routes, backends := routesTo(hosts, servers, crc32.ChecksumIEEE(text))
+	return append(text, routes+rest+backends...)
+}
+
+// routeNetwork is a part of the loopback network, so only HAProxy's own host can dial it.
+const routeNetwork = "127.128.0.0/9"
+
+// routesTo gives each gateway an address in routeNetwork, by which a deployment sees that this gateway answers through HAProxy. The addresses
+// depend on the rest of the file, so a process that has failed to reload does not know them.
+func routesTo(hosts, servers []string, checksum uint32) (routes, backends string) {
+	routes = "  # With these, 'chancery deploy' tries each gateway from this host.\n"
+	address := netip.AddrFrom4([4]byte{127, 128 + byte(checksum>>8%127), byte(checksum % 256), 0})
+	for i, host := range hosts {
+		address = address.Next()
+		routes += fmt.Sprintf("  use_backend only-%s if { dst %s }\n", host, address)
+		backends += fmt.Sprintf("\nbackend only-%s\n%s no-check track kafka/%[1]s\n", host, strings.TrimSuffix(servers[i], "\n"))
+	}
+	return routes + "  use_backend nobody if { dst " + routeNetwork + " }\n", backends + "\nbackend nobody\n"
+}
+
+var route = regexp.MustCompile(`use_backend only-(\S+) if \{ dst (\S+) \}`)
+
+// routesIn returns those addresses by the gateways' hosts.
+func routesIn(config string) map[string]string {
+	return lists.Index(route.FindAllStringSubmatch(config, -1), func(match []string) (string, string) { return match[1], match[2] })
 }
 
 const consolesSection = "\nlisten consoles-and-registries\n"

@@ -47,6 +47,8 @@ type Request struct {
 	Renew   bool
 	// Deploys means that the command drains nodes and changes voters itself.
 	Deploys bool
+	// StartOver makes the folder forget its members and their ids, and keep its keys; see Plan.StartsOver.
+	StartOver bool
 	// With these flags the operator vouches for what files cannot show. Drained and Moved are hosts whose storage node has no replicas
 	// left, or whose data was moved to its new directories. The others allow a change of one controller, of the bucket's endpoint, and
 	// of a bucket that was never used.
@@ -89,6 +91,8 @@ type planner struct {
 	// last is what the last complete run has decided, and next what this one decides.
 	last, next *state
 	keys       keys
+	// lineage is that of the last deployment.
+	lineage lineage
 	// created are written once, and are the operator's from then on.
 	created   []Write
 	generated Files
@@ -104,8 +108,15 @@ func Make(r Request, folder Files, now time.Time, source KeySource) (*Plan, erro
 	if err != nil {
 		return nil, err
 	}
-	p := &planner{Request: r, folder: folder, now: now, source: source, last: last, generated: Files{}}
-	for _, step := range []func() error{p.readCluster, p.loadKeys, p.generate, p.refuse} {
+	if r.StartOver {
+		last = last.withoutMembers()
+	}
+	lineage, err := readLineage(folder)
+	if err != nil {
+		return nil, err
+	}
+	p := &planner{Request: r, folder: folder, now: now, source: source, last: last, lineage: lineage, generated: Files{}}
+	for _, step := range []func() error{p.readCluster, p.refuseSlips, p.loadKeys, p.generate, p.refuse} {
 		if err := step(); err != nil {
 			return nil, err
 		}

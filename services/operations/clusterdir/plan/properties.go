@@ -43,6 +43,10 @@ var services = []service{
 	{gateway, 0, gatewayAdminPort, 1},
 }
 
+func serviceOf(name string) service {
+	return services[slices.IndexFunc(services, func(s service) bool { return s.name == name })]
+}
+
 const (
 	controllerPort   = 9090
 	quorumPort       = 9093
@@ -51,14 +55,38 @@ const (
 
 // listener is a Kafka listener with the console and the registry that belong to it.
 type listener struct {
-	name, brokerPorts               string
-	port, consolePort, registryPort int
+	name                                             string
+	port, firstBrokerPort, consolePort, registryPort int
 }
 
 var (
-	operators = listener{"SASL_SSL", "9300-9349", 9097, 9680, 9681}
-	tenants   = listener{"TENANTS", "9400-9449", 9098, 9690, 9682}
+	operators = listener{"SASL_SSL", 9097, 9300, 9680, 9681}
+	tenants   = listener{"TENANTS", 9098, 9400, 9690, 9682}
 )
+
+// A listener has a port for each storage node. The longer range ends where the next listener's begins.
+const usualBrokerPorts, mostBrokerPorts = 50, 100
+
+func (l listener) brokerPorts(count int) string {
+	return fmt.Sprintf("%d-%d", l.firstBrokerPort, l.firstBrokerPort+count-1)
+}
+
+func (l listener) has(port, brokerPorts int) bool {
+	return port == l.port || port == l.consolePort || port == l.registryPort || l.firstBrokerPort <= port && port < l.firstBrokerPort+brokerPorts
+}
+
+// brokerPortsFor returns the length of the ranges in the next state. They never shrink, because a node keeps its port.
+func (s *state) brokerPortsFor(c Cluster) int {
+	isLong := func(file string) bool {
+		return strings.Contains(s.Settings[file][brokerPortsKey], operators.brokerPorts(mostBrokerPorts))
+	}
+	if len(c.hostsOf(storaged)) > usualBrokerPorts || slices.ContainsFunc(sortedKeys(s.Settings), isLong) {
+		return mostBrokerPorts
+	}
+	return usualBrokerPorts
+}
+
+const brokerPortsKey, votersKey = "broker.ports", "controller.quorum.voters"
 
 func eachListener(text func(listener) string) string { return text(operators) + "," + text(tenants) }
 
@@ -174,13 +202,13 @@ func (s *state) wiringOf(p process) Settings {
 		own[poolKey] = pool.String()
 	}
 	if p.name == gateway {
-		maps.Copy(own, listenersOf(ifIP(p.Host), s.Cluster.entranceOf(p.Pool).Address))
+		maps.Copy(own, listenersOf(ifIP(p.Host), s.Cluster.entranceOf(p.Pool).Address, s.BrokerPorts))
 	} else {
 		own["grpc.listeners"] = hostPort(ifIP(p.Host), p.grpcPort)
 		own["advertised.grpc.listeners"] = hostPort(p.Host, p.grpcPort)
 	}
 	if p.name == controllerd && slices.Contains(s.FirstVoters, s.voter(s.member(p))) {
-		own["controller.quorum.voters"] = strings.Join(s.FirstVoters, ",")
+		own[votersKey] = strings.Join(s.FirstVoters, ",")
 		return own
 	}
 	if p.name == controllerd {
@@ -195,13 +223,13 @@ func (s *state) wiringOf(p process) Settings {
 	return own
 }
 
-func listenersOf(bind, address string) Settings {
+func listenersOf(bind, address string, brokerPorts int) Settings {
 	names := eachListener(func(l listener) string { return l.name })
 	return Settings{
 		"listeners":                      eachListener(func(l listener) string { return l.name + "://" + hostPort(bind, l.port) }),
 		"advertised.listeners":           eachListener(func(l listener) string { return l.name + "://" + hostPort(address, l.port) }),
 		"listener.security.protocol.map": eachListener(func(l listener) string { return l.name + ":SASL_SSL" }),
-		"broker.ports":                   eachListener(func(l listener) string { return l.name + ":" + l.brokerPorts }),
+		brokerPortsKey:                   eachListener(func(l listener) string { return l.name + ":" + l.brokerPorts(brokerPorts) }),
 		"tenant.listener.names":          tenants.name,
 		"console.listeners":              eachListener(func(l listener) string { return "https://" + hostPort(bind, l.consolePort) }),
 		"console.listener.names":         names,

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // This file refuses a run that would destroy something, judged by the folder alone: by comparing ClusterFile with the state of the last
@@ -104,11 +102,9 @@ func (p *planner) refuseDroppedDirs(process Process, before Settings) error {
 		return nil
 	}
 	var errs []error
-	for _, key := range dataDirKeys {
-		for _, dir := range without(configdef.SplitList(before[key]), configdef.SplitList(p.next.Settings[process.File()][key])) {
-			errs = append(errs, fmt.Errorf("%s would start without the data in %s: stop it and move that data, or empty the directory "+
-				"(docs/production/operations.md#several-disks), and then add --moved %s", process, dir, process.Host))
-		}
+	for _, dir := range without(dataDirs(process.Service, before), dataDirs(process.Service, p.next.Settings[process.File()])) {
+		errs = append(errs, fmt.Errorf("%s would start without the data in %s: stop it and move that data, or empty the directory "+
+			"(docs/production/jobs.md#move-to-a-larger-disk), and then add --moved %s", process, dir, process.Host))
 	}
 	return errors.Join(errs...)
 }

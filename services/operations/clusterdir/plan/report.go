@@ -31,7 +31,7 @@ func (p *planner) report() string {
 		}
 		notes = []string{p.consoleNote()}
 	case len(changes) == 0:
-		parts = []string{"Nothing differs from the last run. " + deploy + " shows what the machines still lack."}
+		parts = []string{"Nothing differs from the last run. If its steps are not done, they are still needed, and " + deploy + " shows those that the machines lack."}
 	default:
 		parts = []string{
 			"Changes since the last run:\n  " + strings.Join(changes, "\n  "),
@@ -39,7 +39,7 @@ func (p *planner) report() string {
 			p.instructions(),
 		}
 	}
-	notes = slices.Concat(notes, p.poolNotes(), p.loginNotes(), p.zoneNotes(), p.directoryNotes(), p.addressNotes(), p.protocolNotes(), p.keyNotes())
+	notes = slices.Concat(notes, p.poolNotes(), p.loginNotes(), p.zoneNotes(), p.directoryNotes(), p.addressNotes(), p.portNotes(), p.protocolNotes(), p.keyNotes())
 	return strings.Join(without(append(parts, strings.Join(notes, "\n")), []string{""}), "\n\n") + "\n"
 }
 
@@ -175,12 +175,10 @@ func (p *planner) zoneNotes() []string {
 // directoryNotes name the new data directories that the package does not create.
 func (p *planner) directoryNotes() []string {
 	dirs := map[string]bool{}
-	for file, settings := range p.next.Settings {
-		for _, key := range dataDirKeys {
-			for _, dir := range without(configdef.SplitList(settings[key]), configdef.SplitList(p.last.Settings[file][key])) {
-				if !strings.HasPrefix(dir, "data/") {
-					dirs[dir] = true
-				}
+	for _, process := range p.next.members() {
+		for _, dir := range without(process.Dirs, dataDirs(process.Service, p.last.Settings[process.File()])) {
+			if !strings.HasPrefix(dir, workingDir+"/") {
+				dirs[dir] = true
 			}
 		}
 	}
@@ -201,6 +199,14 @@ func (p *planner) addressNotes() (notes []string) {
 		}
 	}
 	return notes
+}
+
+func (p *planner) portNotes() []string {
+	if p.next.BrokerPorts == p.last.brokerPortsFor(Cluster{}) {
+		return nil
+	}
+	ranges := eachListener(func(l listener) string { return l.brokerPorts(p.next.BrokerPorts) })
+	return []string{fmt.Sprintf("For more than %d storage nodes, %s is %s. Open those ports in your firewalls.", usualBrokerPorts, brokerPortsKey, ranges)}
 }
 
 func (p *planner) consoleNote() string {

@@ -1,12 +1,15 @@
 package plan
 
 import (
+	"maps"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/nodepool"
@@ -24,8 +27,13 @@ type Site struct {
 	// Binaries are the installed ones, by host.
 	Binaries map[string]Binary
 	Units    map[string]Unit
-	// Data is what the directories of a process say of themselves. One that was never used is left out.
-	Data      map[string][]Directory
+	// Dirs has the data directories of the folder, and those of the machine's own files, by host.
+	Dirs        map[string][]Directory
+	Generations map[string]Generation
+	// Networks are known only while some machine is new.
+	Networks map[string]Network
+	// Aliases are the hosts that are being removed, and are other names of machines that stay.
+	Aliases   map[string]bool
 	Balancers map[string]Balancer
 	// Cluster is nil if no gateway has answered, and Silence is the reason.
 	Cluster *Facts
@@ -35,6 +43,10 @@ type Site struct {
 	// HostACLs describes the ACLs that depend on a client's address. It is complete only if KnowsACLs is set.
 	HostACLs  []string
 	KnowsACLs bool
+	// Overrides are the dynamic configs, as far as the cluster has told them.
+	Overrides []Override
+	// LackingDirs are the storage nodes that run without one of their directories. They are known only if a machine is named as gone.
+	LackingDirs []int
 }
 
 // contents are the checksums of files, and the settings of those that have any.
@@ -48,8 +60,49 @@ func NewSite() *Site {
 	return &Site{
 		contents: contents{Settings: map[string]Settings{}, Sums: map[string]string{}},
 		Files:    Files{}, Written: map[string]time.Time{}, Unreachable: map[string]string{}, Binaries: map[string]Binary{},
-		Units: map[string]Unit{}, Data: map[string][]Directory{}, Balancers: map[string]Balancer{},
+		Units: map[string]Unit{}, Dirs: map[string][]Directory{}, Generations: map[string]Generation{}, Networks: map[string]Network{},
+		Aliases: map[string]bool{}, Balancers: map[string]Balancer{},
 	}
+}
+
+// afterFreeing returns the site as it is once some machines are freed.
+func (s *Site) afterFreeing(hosts []string) *Site {
+	after := *s
+	after.contents = contents{elsewhere(s.Settings, hosts), elsewhere(s.Sums, hosts)}
+	after.Files = elsewhere(s.Files, hosts)
+	after.Units = elsewhere(s.Units, hosts)
+	after.Generations = elsewhere(s.Generations, hosts)
+	after.Networks = maps.Clone(s.Networks)
+	for _, host := range hosts {
+		after.Networks[host] = Network{Hosts: s.Networks[host].Hosts, Systemd: s.Networks[host].Systemd} // Its services had the ports.
+	}
+	return &after
+}
+
+func elsewhere[M ~map[string]V, V any](byPath M, hosts []string) M {
+	rest := maps.Clone(byPath)
+	maps.DeleteFunc(rest, func(path string, _ V) bool { return slices.Contains(hosts, hostOf(path)) })
+	return rest
+}
+
+func hostOf(path string) string {
+	host, _, _ := strings.Cut(path, "/")
+	return host
+}
+
+// dir returns a directory that is neither used nor writable, if nothing is known of it.
+func (s *Site) dir(host, path string) Directory {
+	dir, _ := lists.Find(s.Dirs[host], func(dir Directory) bool { return dir.Path == path })
+	return dir
+}
+
+// ownDirs returns the data directories in the file that a machine has for a unit. The package's sample counts only if the unit is in use.
+func (s *Site) ownDirs(p Process) []string {
+	if !IsGenerated(s.Files[p.File()]) && !s.Units[p.File()].isInUse() {
+		return nil
+	}
+	settings, _ := config.Lines(s.Files[p.File()]) // No process has started with a file that cannot be read.
+	return dataDirs(p.Service, settings)
 }
 
 // AddFile notes a machine's file. One that others can read, or the service cannot, counts as different from any that is wanted.
@@ -75,7 +128,13 @@ type Unit struct {
 	Version  string
 	Replaced bool
 	Health   Health
+	// StartedWith has the checksums of the files that its process has read, by their paths on the machine; nil if it has not said.
+	StartedWith map[string]string
+	// CutOff says why a ready gateway does not answer through a load balancer, or a ready instance of tiering cannot use the store.
+	CutOff string
 }
+
+func (u Unit) isInUse() bool { return u.Enabled || u.State != Down }
 
 // UnitState says whether a unit has a process.
 type UnitState int
@@ -90,24 +149,33 @@ const (
 // Health is the answer of a process's admin port.
 type Health int
 
-// A Candidate is a controller that waits to become a voter. A FormerVoter waits too, because it has lost its log.
+// A Candidate is a controller that waits to become a voter. A FormerVoter waits too, because it has lost its log. A process is Unready
+// only if it says so, or if its machine refuses the connection. Any other failure leaves it Unknown.
 const (
 	Unready Health = iota
 	Ready
 	Candidate
 	FormerVoter
+	Unknown
 )
 
-// Directory is the meta.properties of a data directory.
+// Directory is a data directory.
 type Directory struct {
-	Path, ClusterID, NodeID string
+	Path string
+	// IsWritable means that the service's user owns it, or could create it.
+	IsWritable bool
+	// IsUsed means that it has a meta.properties, from which the ids are.
+	IsUsed                bool
+	ID, ClusterID, NodeID string
 }
 
 // Balancer is a host that may run the cluster's HAProxy.
 type Balancer struct {
 	// Config is empty if HAProxy is not installed.
-	Config  string
-	Running bool
+	Config           string
+	Running, Enabled bool
+	// Failure says how its HAProxy was seen not to serve a gateway that is ready.
+	Failure string
 	// Unfinished means that a run has begun to replace the file, and has not spread the connections yet.
 	Unfinished bool
 }
@@ -159,10 +227,9 @@ func (p Process) File() string { return p.Host + "/" + p.Service + ".properties"
 func (p Process) Unit() string { return "chancery@" + p.Service }
 
 // AdminAddress is that of its admin port.
-func (p Process) AdminAddress() string {
-	i := slices.IndexFunc(services, func(s service) bool { return s.name == p.Service })
-	return hostPort(p.Host, services[i].adminPort)
-}
+func (p Process) AdminAddress() string { return hostPort(p.Host, serviceOf(p.Service).adminPort) }
+
+func idText(p Process) string { return strconv.Itoa(p.ID) }
 
 // IsController and the next two tell the services apart that need steps of their own.
 func (p Process) IsController() bool { return p.Service == controllerd }
@@ -189,15 +256,19 @@ func (p Process) OwnFiles() []string {
 const workingDir = "/var/lib/chancery"
 
 // dataDirs returns the absolute paths in which a service keeps its data.
-func dataDirs(service string, settings Settings) (dirs []string) {
-	key := map[string]string{storaged: "log.dirs", controllerd: "metadata.log.dir"}[service]
-	for _, dir := range configdef.SplitList(settings[key]) {
-		if !path.IsAbs(dir) {
-			dir = path.Join(workingDir, dir)
+func dataDirs(service string, settings Settings) []string {
+	keys := map[string][]string{storaged: {"log.dirs"}, controllerd: {"metadata.log.dir"}, wholeCluster: dataDirKeys}[service]
+	return lists.Flat(keys, func(key string) []string { return absolute(settings[key]) })
+}
+
+// absolute gives each directory of a list its one spelling.
+func absolute(list string) []string {
+	return lists.Map(configdef.SplitList(list), func(dir string) string {
+		if path.IsAbs(dir) {
+			return path.Clean(dir)
 		}
-		dirs = append(dirs, path.Clean(dir))
-	}
-	return dirs
+		return path.Join(workingDir, dir)
+	})
 }
 
 // Survey says what to look at.
@@ -207,6 +278,15 @@ type Survey struct {
 	// Processes are all that should run, or that are being removed.
 	Processes []Process
 	Balancers []string
+	// Staying are the hosts of ClusterFile.
+	Staying []string
+
+	planner *planner
+}
+
+// identityFiles show whose a machine is, and what it runs.
+func identityFiles() []string {
+	return append(lists.Map(Units(""), func(p Process) string { return path.Base(p.File()) }), trustStore)
 }
 
 // Units returns a process for each unit that a machine may have.
@@ -218,8 +298,8 @@ func Units(host string) []Process {
 	return all
 }
 
-// Tiering is the service that uses the bucket.
-const Tiering = tiering
+// These are the services whose processes can be ready, and cut off all the same.
+const Tiering, Gateway = tiering, gateway
 
 // wholeCluster is the service of `chancery all`.
 const wholeCluster = "all"
@@ -227,12 +307,12 @@ const wholeCluster = "all"
 // Survey returns what Deploy must know of the machines.
 func (p *Plan) Survey() Survey {
 	next := p.planner.next
-	s := Survey{Hosts: map[string][]string{}, Processes: slices.Concat(next.members(), next.Leaving)}
+	s := Survey{Hosts: map[string][]string{}, Processes: slices.Concat(next.members(), next.Leaving), Staying: next.Cluster.hosts(), planner: p.planner}
 	s.Balancers = lists.Flat(next.Cluster.entrances(), entrance.balancers)
 	for _, process := range s.Processes {
-		s.Hosts[process.Host] = append(s.Hosts[process.Host], append(process.OwnFiles(), trustStore)...)
+		s.Hosts[process.Host] = append(s.Hosts[process.Host], append(process.OwnFiles(), identityFiles()...)...)
 	}
-	for file := range p.Generated {
+	for _, file := range append(sortedKeys(p.Generated), next.Retired...) {
 		if host, name, _ := strings.Cut(file, "/"); s.Hosts[host] != nil {
 			s.Hosts[host] = append(s.Hosts[host], name)
 		}
@@ -250,7 +330,7 @@ func (s *state) assumedSite(next *state) *Site {
 	for _, p := range s.members() {
 		site.Units[p.File()] = Unit{Enabled: true, State: Running, Health: Ready, Since: time.Unix(0, 0)}
 		for _, dir := range p.Dirs {
-			site.Data[p.File()] = append(site.Data[p.File()], Directory{Path: dir})
+			site.Dirs[p.Host] = append(site.Dirs[p.Host], Directory{Path: dir, IsUsed: true})
 		}
 	}
 	for _, e := range next.Cluster.entrances() {

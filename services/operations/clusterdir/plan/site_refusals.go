@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"chancery.example/chancery.git/services/base/lists"
@@ -28,14 +27,19 @@ func (r *rollout) refuseMachines() error {
 	for _, host := range hostsOf(slices.Concat(r.wanted, r.leaving)) {
 		if why := r.foreignness(host); why != "" && (!r.isGone(host) || slices.Contains(hostsOf(r.wanted), host)) {
 			errs = append(errs, fmt.Errorf("%s belongs to another cluster, because %s: correct %s or --dir; if that cluster's folder is lost, "+
-				"see docs/runbooks/lost-folder.md", host, why, ClusterFile))
+				"see docs/runbooks/lost-folder.md; to take the machine from it, run 'chancery deploy --free %[1]s'", host, why, ClusterFile))
+		}
+		if r.site.Aliases[host] {
+			errs = append(errs, fmt.Errorf("%s is the same machine as another host of the folder, but a machine cannot change its name: "+
+				"put the former one back into %s", host, ClusterFile))
 		}
 	}
 	if len(errs) > 0 {
 		return errors.Join(errs...)
 	}
 	if !r.hasRun() && len(r.unanswered()) > 0 || len(r.wanted) == 0 {
-		return fmt.Errorf("nothing was changed, because no machine that answers has a cluster, and a first start needs all of them:\n%s", r.reasons(r.unanswered()))
+		return fmt.Errorf("nothing was changed, because no machine that answers has a cluster, and a first start needs all of them:\n%s\n"+
+			"If you have removed such a host from %s, name it with --gone", r.reasons(r.unanswered()), ClusterFile)
 	}
 	// A mistyped host must not enter the folder, which would remember it until it is named as gone.
 	for _, host := range without(r.unanswered(), append(r.last.Cluster.hosts(), hostsOf(r.next.Leaving)...)) {
@@ -50,7 +54,7 @@ func (r *rollout) refuseMachines() error {
 			host, r.site.Unreachable[host], ClusterFile))
 	}
 	errs = append(errs, r.refuseNewQuorum(), r.refuseStaleFolder())
-	return errors.Join(slices.Concat(errs, lists.Map(r.wanted, r.refuseData), lists.Map(r.leaving, r.refuseLiving))...)
+	return errors.Join(slices.Concat(errs, lists.Map(r.wanted, r.refuseData), lists.Map(r.leaving, r.refuseLiving), lists.Map(hostsOf(r.wanted), r.refuseUnfit))...)
 }
 
 func (r *rollout) reasons(hosts []string) string {
@@ -66,7 +70,7 @@ func (r *rollout) foreignness(host string) string {
 			return fmt.Sprintf("%s has the cluster id %s, and this cluster has %s", dir.Path, dir.ClusterID, own)
 		}
 	}
-	inUse := func(p Process) bool { return r.unit(p).Enabled || r.unit(p).State != Down }
+	inUse := func(p Process) bool { return r.unit(p).isInUse() }
 	switch p, isInUse := lists.Find(Units(host), inUse); {
 	case r.trustsUs(host):
 		return ""
@@ -76,10 +80,6 @@ func (r *rollout) foreignness(host string) string {
 		return "it has data in " + dirs[0].Path + ", but not this folder's CA"
 	}
 	return ""
-}
-
-func (r *rollout) dataOn(host string) []Directory {
-	return lists.Flat(Units(host), func(p Process) []Directory { return r.site.Data[p.File()] })
 }
 
 // trustsUs reports whether a machine has one of the CAs that the folder has or has just had.
@@ -110,10 +110,10 @@ func (r *rollout) clusterID() (id string) {
 // refuseData checks that a process's directories have its own data. It refuses the data of another node id, an id that a running
 // process has elsewhere, and a known member whose data is missing, unless --gone says that its machine or disk is new.
 func (r *rollout) refuseData(p Process) error {
-	for _, dir := range r.site.Data[p.File()] {
-		if dir.NodeID != "" && dir.NodeID != strconv.Itoa(p.ID) {
+	for _, dir := range r.data(p) {
+		if dir.NodeID != "" && dir.NodeID != idText(p) {
 			return fmt.Errorf("%s is node %d in the folder, but %s has the data of node %s: a machine cannot change its name, so put the former one "+
-				"back into %s, or use the newest copy of the folder; if that node was removed, move its data away", p, p.ID, dir.Path, dir.NodeID, ClusterFile)
+				"back into %s, or use the newest copy of the folder; if that node was removed, run 'chancery deploy --free %s'", p, p.ID, dir.Path, dir.NodeID, ClusterFile, p.Host)
 		}
 	}
 	m, isKnown := r.member(p)
@@ -251,12 +251,12 @@ func (p *planner) changesTrust() bool {
 	return p.changesCA || !p.last.isNew() && p.last.TrustStore != p.next.TrustStore
 }
 
-// confirmKeyChange refuses the next step of a change of the CA while the previous one has not reached every process.
-func (r *rollout) confirmKeyChange() error {
+// keyChangeOutage describes the next step of a change of the CA while the previous one has not reached every process; empty if there is none.
+func (r *rollout) keyChangeOutage() string {
 	dropsCA := len(without(certificatesIn(r.last.TrustStore), certificatesIn(r.next.TrustStore))) > 0
-	if !r.last.ChangingCA || r.AcceptOutage || !r.changesCA && !dropsCA {
-		return nil
+	if !r.last.ChangingCA || !r.changesCA && !dropsCA {
+		return ""
 	}
-	return fmt.Errorf("the last change of a CA has not reached every process, so the next one would cut some off: undo this edit, and finish that "+
-		"run first (%s#change-the-ca); or add --accept-outage", initPage)
+	return fmt.Sprintf("the last change of a CA has not reached every process, so the next one would cut some off: undo this edit, and finish that "+
+		"run first (%s#change-the-ca)", initPage)
 }

@@ -37,9 +37,9 @@ func (r *rollout) refuseDroppedKey(p Process) error {
 	return fmt.Errorf("%s lacks the key that encrypts the recovery points, which is the first line of %s on %s", recoveryKeyFile, InstallDir+recoveryKeyName, p.Host)
 }
 
-// refuseUnknown leaves dead members alone, because a rebuilt folder lacks those.
+// refuseUnknown leaves dead members alone, because a rebuilt folder lacks those. A node that this folder has given up is no sign of another copy.
 func (r *rollout) refuseUnknown(service string, members map[int]Member) error {
-	known := lists.Pick(slices.Concat(r.next.members(), r.next.Leaving), func(p Process) (int, bool) { return p.ID, p.Service == service })
+	known := lists.Pick(slices.Concat(r.next.members(), r.next.Leaving, r.next.GivenUp), func(p Process) (int, bool) { return p.ID, p.Service == service })
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		if members[id].Live && !slices.Contains(known, id) {
 			return fmt.Errorf("the cluster has a running %s with the id %d, which the folder does not know; if it was removed by hand, stop it", service, id)

@@ -1,13 +1,13 @@
 package plan
 
 import (
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cluster/config"
 )
 
 const stateFormat = 1
@@ -23,6 +23,12 @@ type state struct {
 	contents
 	// Leaving are the processes that have left the cluster's file, until `chancery deploy` has seen them removed.
 	Leaving []Process `json:"leaving,omitempty"`
+	// GivenUp are the storage nodes that have left with a machine that was gone.
+	GivenUp []Process `json:"given_up,omitempty"`
+	// Retired are the machines' copies of credentials that have left the folder, until `chancery deploy` has deleted them.
+	Retired []string `json:"retired,omitempty"`
+	// BrokerPorts is the length of each listener's range. It follows from the settings, and is not stored.
+	BrokerPorts int `json:"-"`
 	// LastIDs are by service. The id of a removed process is never given again.
 	LastIDs map[string]int `json:"last_ids"`
 	// FirstVoters have formed the quorum. Later controllers join it.
@@ -64,12 +70,18 @@ func readState(folder Files) (*state, error) {
 
 func (s *state) isNew() bool { return len(s.Cluster.Machines) == 0 }
 
+// withoutMembers returns a state that knows only which files it has written, and its keys.
+func (s *state) withoutMembers() *state {
+	return &state{Format: s.Format, contents: s.contents, Unfinished: s.Unfinished, TrustStore: s.TrustStore, RecoveryKeySum: s.RecoveryKeySum}
+}
+
 // successor returns the next state for a cluster. It keeps the ids of the known processes, gives ids to the new ones, and lists those
 // that the cluster no longer has as Leaving. emptied means that the operator removes those by hand, and has vouched that their data is
 // not needed.
 func (s *state) successor(c Cluster, emptied bool) *state {
 	next := &state{
 		Format: stateFormat, Cluster: c, FirstVoters: s.FirstVoters, Addresses: slices.Clone(s.Addresses), ChangingCA: s.ChangingCA, Managed: s.Managed,
+		GivenUp: s.GivenUp, BrokerPorts: s.brokerPortsFor(c),
 		IDs: map[string]int{}, LastIDs: map[string]int{}, contents: contents{Settings: map[string]Settings{}, Sums: map[string]string{}},
 	}
 	maps.Copy(next.LastIDs, s.LastIDs)
@@ -157,4 +169,4 @@ func (s *state) write() Write {
 	return Write{Path: stateFile, Data: text}
 }
 
-func sum(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }
+func sum(data []byte) string { return config.Sum(data) }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"chancery.example/chancery.git/services/base/lists"
@@ -19,6 +20,12 @@ const (
 	// Check lets the binary that will run judge the files, and changes nothing.
 	Check Kind = iota
 	Backup
+	// Free stops all services of machines for good, and renames their data and their files aside.
+	Free
+	// Mark makes the machines remember a generation.
+	Mark
+	// Own gives new data directories to the service's user.
+	Own
 	Copy
 	Install
 	// PreviewRestore lets a controller's machine read the recovery point, because the restore itself does not look for remote segments.
@@ -38,11 +45,15 @@ const (
 	Reload
 	// Spread moves the connections away from HAProxy's former processes, which check no gateway's health.
 	Spread
+	// GiveUp keeps the directories that a storage node has lost from registering again.
+	GiveUp
 	Drain
 	Undrain
 	// Remove stops a process for good, and renames its data and its files aside.
 	Remove
 	Unregister
+	// Discard deletes the credentials that have left the folder.
+	Discard
 	Elect
 	Verify
 )
@@ -51,14 +62,17 @@ const (
 type Step struct {
 	Kind      Kind
 	Processes []Process
-	// Hosts are the machines of Check, Copy, Install and PreviewRestore, and the load balancers of Switch, Reload and Spread.
+	// Hosts are the load balancers of Switch, Reload and Spread, and otherwise machines.
 	Hosts []string
 	// Pool is that of those load balancers.
 	Pool nodepool.Name
 	// Files are those of Check and Copy.
 	Files Files
-	// NewDirs are the data directories that Copy gives to the service's user, by host.
-	NewDirs map[string][]string
+	// Paths are the directories of Own, and the names in InstallDir of Discard, by host.
+	Paths      map[string][]string
+	Generation Generation
+	// KeptDirs are the ids of the directories that GiveUp spares.
+	KeptDirs []string
 	// Config is HAProxy's file. Spreads means that its former processes may have clients, so that a Spread follows.
 	Config  string
 	Spreads bool
@@ -73,6 +87,9 @@ func (s Step) String() string {
 	text := [...]string{
 		Check: "Check the files on %[2]s", Backup: "Back up the metadata%.0[1]s", Copy: "Copy the changed files to %[2]s",
 		Install: "Install the package on %[2]s", PreviewRestore: "Check the recovery point on %[2]s",
+		Free: "Stop all services on %[2]s for good, and keep what they have under another name",
+		Mark: "Note generation " + strconv.Itoa(s.Generation.Number) + " of the files on %[2]s", Own: "Give the new data directories on %[2]s to the user chancery",
+		GiveUp: "Keep the lost data of %[1]s from returning", Discard: "Delete the removed credentials on %[2]s",
 		Start: "Start %[1]s", Enable: "Enable %[1]s", Await: "Wait for %[1]s",
 		Join: "Make %[1]s a voter", RemoveVoter: "Remove %[1]s from the voters", Restart: "Restart %[1]s",
 		Switch: "Restart %[1]s, and change its line in HAProxy", Reload: "Reload HAProxy on %[2]s",
@@ -110,6 +127,8 @@ type rollout struct {
 	// first and final are the files that the machines get before and after the restarts. During an upgrade, first lacks the keys that the old
 	// release would refuse, and final adds them once no process runs that release.
 	first, final fileSet
+	// freeing takes the remains of a failed start away. The site is as it will be after that.
+	freeing []Step
 }
 
 // fileSet is the generated files as one release can read them.
@@ -129,11 +148,13 @@ func (r *rollout) steps() []Step {
 	steps := slices.Concat(
 		r.preparations(),
 		r.previewRestore(),
+		r.giveUp(r.replacedNodes()),
 		r.starts(),
 		each(RemoveVoter, lists.Filter(dead, r.mayVote)),
 		r.joins(),
 		r.reloads(),
 		together(Undrain, lists.Filter(r.wanted, r.isDrainedByMistake)),
+		r.giveUp(r.goneNodes()),
 		together(Drain, lists.Filter(dead, r.mayHaveReplicas)),
 		restarts,
 		together(Start, lists.Filter(r.wanted, r.startsLate)),
@@ -142,6 +163,7 @@ func (r *rollout) steps() []Step {
 		each(RemoveVoter, lists.Filter(live, r.mayVote)),
 		each(Remove, lists.Filter(r.leaving, r.hasRemains)),
 		each(Unregister, lists.Filter(r.leaving, r.mayHaveReplicas)),
+		r.discard(),
 	)
 	return slices.Concat(steps, r.conclusions(steps))
 }
@@ -176,10 +198,11 @@ func (r *rollout) preparations() (steps []Step) {
 	if ready := r.readyControllers(); len(r.otherVersions()) > 0 && len(ready) > 0 {
 		steps = append(steps, Step{Kind: Backup, Processes: ready})
 	}
+	steps = slices.Concat(steps, r.freeing, r.mark())
 	// A machine without any package gets it before the files: the package creates the user who owns them, and if it came later, its own files
 	// would land beside ours.
 	bare := lists.Filter(installing, func(host string) bool { return r.site.Binaries[host].Version == "" })
-	for _, s := range []Step{{Kind: Install, Hosts: bare}, copying, {Kind: Install, Hosts: without(installing, bare)}} {
+	for _, s := range []Step{{Kind: Install, Hosts: bare}, r.own(), copying, {Kind: Install, Hosts: without(installing, bare)}} {
 		if len(s.Hosts) > 0 {
 			steps = append(steps, s)
 		}
@@ -210,40 +233,58 @@ func (r *rollout) readyControllers() []Process {
 }
 
 func (r *rollout) copy(from contents, to fileSet) Step {
-	s := Step{Kind: Copy, Files: Files{}, NewDirs: map[string][]string{}}
+	s := Step{Kind: Copy, Files: Files{}}
 	hosts := hostsOf(r.wanted)
 	for _, file := range sortedKeys(to.data) {
-		if host, _, _ := strings.Cut(file, "/"); slices.Contains(hosts, host) && from.Sums[file] != to.Sums[file] {
+		if host := hostOf(file); slices.Contains(hosts, host) && from.Sums[file] != to.Sums[file] {
 			s.Files[file] = to.data[file]
 			s.Hosts = append(s.Hosts, host)
 		}
 	}
 	s.Hosts = slices.Compact(s.Hosts)
-	for _, p := range r.wanted {
-		// A directory that was given once is left alone: if root owns it now, its disk is not mounted.
-		added := without(p.Dirs, dataDirs(p.Service, from.Settings[p.File()]))
-		s.NewDirs[p.Host] = append(s.NewDirs[p.Host], lists.Filter(added, func(dir string) bool { return !strings.HasPrefix(dir, workingDir+"/") })...)
-	}
 	return s
 }
 
-// readAtStart returns the files that a process reads only when it starts. Key stores and recovery keys are not among them, because running
+// retired returns the credentials that have left the folder, and that a machine of ours still has.
+func (r *rollout) retired() []string {
+	return lists.Filter(r.next.Retired, func(file string) bool { return r.site.Sums[file] != "" && !r.isGone(hostOf(file)) })
+}
+
+func (r *rollout) discard() []Step {
+	s := Step{Kind: Discard, Paths: map[string][]string{}}
+	for _, file := range r.retired() {
+		host, name, _ := strings.Cut(file, "/")
+		s.Paths[host] = append(s.Paths[host], name)
+	}
+	s.Hosts = sortedKeys(s.Paths)
+	if len(s.Hosts) == 0 {
+		return nil
+	}
+	return []Step{s}
+}
+
+// readAtStart returns the names of the files that a process reads only when it starts. Key stores and recovery keys are not among them, because running
 // processes reload those.
 func (r *rollout) readAtStart(p Process) []string {
 	settings := maps.Clone(r.next.Settings[p.File()])
 	delete(settings, listenerKeyStoreKey)
-	names := append(settings.ownFiles(), p.Service+".properties", trustStore)
-	return lists.Map(names, func(name string) string { return p.Host + "/" + name })
+	return append(settings.ownFiles(), p.Service+".properties", trustStore)
 }
 
-// isStale reports whether a process runs with another binary or other files than the machine has after the preparations. A file from
-// the second in which the process began counts as newer, so whoever copies files lets that second pass.
+// isStale reports whether a process runs with another binary, other files or other disks than the machine has after the preparations.
+// If it has not said which files it has read, any change since its start counts, even that of an owner. That includes the second in which it
+// began, so whoever copies files lets that second pass.
 func (r *rollout) isStale(p Process) bool {
 	unit := r.unit(p)
-	isNewer := func(file string) bool {
+	differs := func(name string) bool {
+		file := p.Host + "/" + name
+		if read, isKnown := unit.StartedWith[InstallDir+name]; isKnown {
+			return read != r.first.Sums[file]
+		}
 		return r.site.Sums[file] != r.first.Sums[file] || !r.site.Written[file].Before(unit.Since)
 	}
-	return unit.State != Down && (r.RestartAll || unit.Replaced || r.needsPackage(p.Host) || slices.ContainsFunc(r.readAtStart(p), isNewer))
+	hasOtherBinary := unit.Replaced || r.needsPackage(p.Host)
+	return unit.State != Down && (r.RestartAll || hasOtherBinary || r.runsWithoutDisk(p) || slices.ContainsFunc(r.readAtStart(p), differs))
 }
 
 // hasRun reports whether the cluster has ever had a quorum. A storage node writes to its directories only then.
@@ -252,7 +293,7 @@ func (r *rollout) hasRun() bool {
 }
 
 func (r *rollout) hasData(p Process) bool {
-	return len(r.site.Data[p.File()]) > 0 || r.temporaryData(p) != ""
+	return len(r.data(p)) > 0 || r.temporaryData(p) != ""
 }
 
 // mustJoin reports whether a controller lacks its place in an existing quorum: it says so itself, it was removed, or it has no data. The
@@ -278,11 +319,11 @@ func (r *rollout) startsLate(p Process) bool {
 	return p.Service == tiering && r.needsStart(p) && slices.ContainsFunc(r.wanted, isStaleController)
 }
 
-// needsStart is true for what is down, and for what must restart and serves nobody. Controllers without a quorum restart together,
-// because none of them can become ready alone.
+// needsStart is true for what is down, and for what must restart and serves nobody. Controllers that are seen to lack a quorum restart
+// together, because none of them can become ready alone.
 func (r *rollout) needsStart(p Process) bool {
 	unit := r.unit(p)
-	servesNobody := unit.State == Starting || (p.IsController() && len(r.readyControllers()) == 0)
+	servesNobody := unit.State == Starting || (p.IsController() && unit.Health == Unready && len(r.readyControllers()) == 0)
 	return !r.mustJoin(p) && (unit.State == Down || (r.isStale(p) && servesNobody))
 }
 
@@ -312,13 +353,22 @@ func (r *rollout) joins() []Step {
 }
 
 // restarts restarts processes one at a time, in the order of their services, which begins with the controllers. The active controller is the
-// last of those, so that leadership changes only once. A gateway whose line in HAProxy must change gets a Switch instead.
+// last of those, so that leadership changes only once. What is cut off is the first of its service, because the change may be its repair.
+// A gateway whose line in HAProxy must change gets a Switch instead.
 func (r *rollout) restarts(mustRestart func(Process) bool) (steps []Step) {
 	processes := lists.Filter(r.wanted, func(p Process) bool { return mustRestart(p) && !r.needsStart(p) && !r.mustJoin(p) })
-	if i := slices.IndexFunc(processes, r.isActiveController); i >= 0 {
-		last := len(lists.Filter(processes, Process.IsController)) - 1
-		processes[i], processes[last] = processes[last], processes[i]
+	rank := func(p Process) int {
+		switch {
+		case r.unit(p).CutOff != "":
+			return -1
+		case r.isActiveController(p):
+			return 1
+		}
+		return 0
 	}
+	slices.SortStableFunc(processes, func(a, b Process) int {
+		return cmp.Or(cmp.Compare(slices.Index(services, serviceOf(a.Service)), slices.Index(services, serviceOf(b.Service))), cmp.Compare(rank(a), rank(b)))
+	})
 	pending := r.pendingSwitches()
 	for _, p := range processes {
 		step := Step{Kind: Restart, Processes: []Process{p}}
@@ -380,8 +430,7 @@ func (r *rollout) isDrainedByMistake(p Process) bool {
 
 // hasRemains reports whether a leaving process has left anything to remove on its machine: a unit, data or a key store.
 func (r *rollout) hasRemains(p Process) bool {
-	unit := r.unit(p)
-	return !r.isGone(p.Host) && (unit.Enabled || unit.State != Down || r.hasData(p) || r.site.Sums[p.Host+"/"+keyStoreOf(p.Service)] != "")
+	return !r.isGone(p.Host) && (r.unit(p).isInUse() || r.hasData(p) || r.site.Sums[p.Host+"/"+keyStoreOf(p.Service)] != "")
 }
 
 // conclusions returns what must follow the given steps: spreading the clients, waiting until all is ready, and electing the preferred

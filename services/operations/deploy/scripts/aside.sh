@@ -1,5 +1,5 @@
 # aside UNIT [file:NAME | dir:PATH]... stops a unit for good, and gives what it has another name. It deletes no data.
-quietly systemctl disable --now "$1"
+[ "$(systemctl show -p LoadState "$1")" = LoadState=not-found ] || quietly systemctl disable --now "$1"
 shift
 for subject; do
 	name=${subject#*:}

@@ -1,5 +1,5 @@
-# lock RUN holds this machine for a run, until standard input ends or is silent for a minute.
-if [ "$(cat $run 2>/dev/null)" = "$1" ]; then say shared; exit; fi
+# lock RUN holds this machine for a run, until standard input ends or is silent for a minute. It says nothing if the run holds it already.
+if [ "$(cat $run 2>/dev/null)" = "$1" ]; then exit; fi
 exec 9>>$run
 flock -w 5 9 || fail "another 'chancery deploy' is changing this machine: $(cat $run)"
 printf '%s\n' "$1" >$run
