@@ -520,7 +520,7 @@ func TestADirectoryThatWasGivenUpStaysOut(t *testing.T) {
 		req.LogDirs = [][16]byte{dir}
 		return errcode.Code(w.apply(w.m.RegisterBroker(req)).(*kmsg.BrokerRegistrationResponse).ErrorCode)
 	}
-	first, second := w.dirs[1], w.dirs[2]
+	first, second := uuid.UUID(w.dirs[1]), uuid.UUID(w.dirs[2])
 	if err := change(balance.Change{GiveUp: []balance.LostDirs{{Node: 1}, {Node: 2, Except: []string{second.String()}}, {Node: 9}}}); err != nil {
 		t.Fatal(err)
 	}

@@ -80,6 +80,21 @@ func TestMistakesNameTheirLineNoRace(t *testing.T) {
 	}
 }
 
+func TestBooleansHaveAnyCase(t *testing.T) {
+	const text = "tenants:\n  acme:\n    schema.registry.producers.register: %s\nacls:\n  - {principal: User:a, cluster: %s, operations: [describe]}\n"
+	var formatted []string
+	for _, words := range [][]any{{"false", "true"}, {"FALSE", "True"}} {
+		m, err := parse(fmt.Sprintf(text, words...))
+		if err != nil {
+			t.Fatal(err)
+		}
+		formatted = append(formatted, string(format(m.written)))
+	}
+	if formatted[0] != formatted[1] {
+		t.Errorf("got %s, want %s", formatted[1], formatted[0])
+	}
+}
+
 func TestACLsNeverGrantMoreMeanwhile(t *testing.T) {
 	rules := "acls: [{principal: %[1]s, topic: t, operations: read}, {principal: %[1]s, topic: t, operations: write, permission: deny}]"
 	declared, _ := parse(fmt.Sprintf(rules, "new"))

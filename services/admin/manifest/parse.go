@@ -216,9 +216,6 @@ func (p *parser) configs(r *resource, n *yaml.Node) {
 			}
 		default:
 			written := kafkaadmin.ConfigChange{Name: e.name, Value: strings.Join(p.texts(e.value, what), ",")}
-			if resolve(e.value).Tag == "!!bool" && definition(r.kind, e.name) == nil { // YAML also has True and FALSE.
-				written.Value = strings.ToLower(written.Value)
-			}
 			text, err := canonical(r.kind, e.name, written.Value)
 			if err != nil {
 				p.fail(e.key, "%s: %v", r, err)
@@ -291,6 +288,9 @@ func (p *parser) tenant(r *resource, e entry) {
 			separator = ";"
 		}
 		written := kafkaadmin.ConfigChange{Name: key, Value: strings.Join(o.texts(key), separator)}
+		if resolve(o.at(key)).Tag == "!!bool" { // YAML also has True and FALSE, which the cluster does not take.
+			written.Value = strings.ToLower(written.Value)
+		}
 		text, err := units.Plain(key, written.Value)
 		if err == nil {
 			_, err = tenant.Parse(r.name, map[string]string{key: text})

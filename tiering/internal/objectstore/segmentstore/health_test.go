@@ -35,6 +35,26 @@ func TestBadObjectsDoNotBlockOthers(t *testing.T) {
 	})
 }
 
+func TestAStoreThatHangsIsNeverCheckedAndAvailable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newFakeStore()
+		store.before = func(ctx context.Context, _ string, _ int) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		m := manager(t, store, nil)
+		go m.Watch(t.Context())
+		for start := time.Now(); !m.IsChecked(); time.Sleep(time.Second) {
+			if time.Since(start) > 5*time.Minute {
+				t.Fatal("the first check has no outcome")
+			}
+		}
+		if m.Unavailable() == nil {
+			t.Error("the store counts as available")
+		}
+	})
+}
+
 func TestWatch(t *testing.T) {
 	for name, tt := range map[string]struct {
 		ops         string
