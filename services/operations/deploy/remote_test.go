@@ -32,7 +32,7 @@ func localRemote(t *testing.T) (*remote, func() int) {
 	}
 	dir := t.TempDir()
 	for name, text := range map[string]string{"ssh": fakeSSH, "sudo": "#!/bin/sh\nshift; exec \"$@\"\n"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil { //nolint:gosec // It is a program.
 			t.Fatal(err)
 		}
 	}

@@ -299,7 +299,10 @@ func Units(host string) []Process {
 }
 
 // These are the services whose processes can be ready, and cut off all the same.
-const Tiering, Gateway = tiering, gateway
+const (
+	Tiering = tiering
+	Gateway = gateway
+)
 
 // wholeCluster is the service of `chancery all`.
 const wholeCluster = "all"
