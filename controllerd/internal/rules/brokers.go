@@ -79,7 +79,7 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 		if s := m.sessions.Node(req.BrokerID); s != nil {
 			s.Registered = m.next
 		}
-		return []metarecord.Record{record}, old.Epoch, nil
+		return append([]metarecord.Record{record}, m.formerDirsRecords(old, record.LogDirs)...), old.Epoch, nil
 	}
 	record.BrokerEpoch = m.next
 	// Remove the previous incarnation from its partitions first: the new one leads nothing, and may have lost records. A node proves a
@@ -94,6 +94,7 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 	m.logger.Info("registering a storage node", "node", req.BrokerID, "epoch", m.next, "incarnation", record.IncarnationID.String(),
 		"clean_shutdown", clean, "partitions_changed", len(records))
 	records = append(records, record)
+	records = append(records, m.formerDirsRecords(old, record.LogDirs)...)
 	// A new node in a cluster with topics is marked as filling, so that the balancer gives it its share of the replicas.
 	if old == nil && m.image.TopicCount() > 0 && !m.balancing.isDraining(req.BrokerID) {
 		records = append(records, metadata.Filling.Record(req.BrokerID))
@@ -174,5 +175,6 @@ func (m *Manager) UnregisterBroker(req *kmsg.UnregisterBrokerRequest) Decision {
 		return Decision{Reply: resp}
 	}
 	records := append(m.changesWhere(outOfService(b.ID), inISROrELR(b.ID)), forgetRemovals(m.image, b.ID, math.MaxInt64)...)
+	records = append(records, metadata.FormerDirsRecords(m.image, b.ID, nil)...)
 	return Decision{Records: append(records, &metarecord.UnregisterBrokerRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch}), Reply: resp}
 }

@@ -515,20 +515,24 @@ func TestADirectoryThatWasGivenUpStaysOut(t *testing.T) {
 		return err
 	}
 	register := func(node int32, dir uuid.UUID) errcode.Code {
-		w.apply(w.m.UnregisterBroker(&kmsg.UnregisterBrokerRequest{BrokerID: node}))
 		req := w.registration(node, "")
 		req.LogDirs = [][16]byte{dir}
+		if b := w.m.Image().Broker(node); b != nil {
+			req.IncarnationID = b.IncarnationID
+		}
 		return errcode.Code(w.apply(w.m.RegisterBroker(req)).(*kmsg.BrokerRegistrationResponse).ErrorCode)
 	}
-	first, second := uuid.UUID(w.dirs[1]), uuid.UUID(w.dirs[2])
-	if err := change(balance.Change{GiveUp: []balance.LostDirs{{Node: 1}, {Node: 2, Except: []string{second.String()}}, {Node: 9}}}); err != nil {
+	first, second, replacement := uuid.UUID(w.dirs[1]), uuid.UUID(w.dirs[2]), uuid.Random()
+	register(2, replacement)
+	if err := change(balance.Change{GiveUp: []balance.LostDirs{{Node: 1, All: true}, {Node: 2}, {Node: 9}}}); err != nil {
 		t.Fatal(err)
 	}
-	got := []errcode.Code{register(1, first), register(1, uuid.Random()), register(2, second)}
-	if want := []errcode.Code{errcode.PolicyViolation, errcode.None, errcode.None}; !slices.Equal(got, want) {
-		t.Errorf("the lost, an empty and the kept directory get %v, want %v", got, want)
+	w.apply(w.m.UnregisterBroker(&kmsg.UnregisterBrokerRequest{BrokerID: 1}))
+	got := []errcode.Code{register(1, first), register(1, uuid.Random()), register(2, second), register(2, replacement)}
+	if want := []errcode.Code{errcode.PolicyViolation, errcode.None, errcode.PolicyViolation, errcode.None}; !slices.Equal(got, want) {
+		t.Errorf("the lost and the new directories of two nodes get %v, want %v", got, want)
 	}
-	if err := change(balance.Change{TakeBack: []int32{2}}); err == nil {
+	if err := change(balance.Change{TakeBack: []int32{9}}); err == nil {
 		t.Error("a node without such a directory is taken back")
 	}
 	if err := change(balance.Change{TakeBack: []int32{1}}); err != nil || register(1, first) != errcode.None {

@@ -42,10 +42,10 @@ type Change struct {
 	TakeBack []int32    `json:"take_back,omitempty"`
 }
 
-// LostDirs are the directories with which a node is registered, apart from those with the ids in Except.
+// LostDirs are the directories that have left a node's registration. With All, they include those that it still has.
 type LostDirs struct {
-	Node   int32    `json:"node"`
-	Except []string `json:"except,omitempty"`
+	Node int32 `json:"node"`
+	All  bool  `json:"all,omitempty"`
 }
 
 // Preview is a change to try out. The plan treats nodes that have just joined or restarted as settled.

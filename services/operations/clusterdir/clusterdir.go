@@ -73,8 +73,8 @@ func Draft(r plan.Request, folder plan.Files) (*plan.Plan, error) {
 // Prepare plans a run, and checks the files that it would write.
 func Prepare(o Options, folder plan.Files) (*plan.Plan, error) {
 	p, err := Draft(o.Request, folder)
-	if err != nil {
-		return nil, err
+	if err != nil || o.Frees {
+		return p, err
 	}
 	return p, check(p, o.CheckFile, o.Warnings)
 }

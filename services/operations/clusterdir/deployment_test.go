@@ -60,7 +60,7 @@ var jobs = []struct {
 			m.die("m3")
 			clear(m.site.Unreachable)
 		}, plan.Wishes{Package: upgrade.Package, Gone: []string{"m3"}},
-		"Install the package on m3|Keep the lost data of storaged on m3|Start storaged.* on m3|Make controllerd on m3", 0,
+		"Install the package on m3|Start storaged.* on m3|Make controllerd on m3|Keep the lost data of storaged on m3", 0,
 	},
 	{
 		"a disk more", thisVersion, addDisk, plan.Wishes{},
@@ -72,7 +72,7 @@ var jobs = []struct {
 			m.deploy(plan.Request{}, plan.Wishes{})
 			m.setDir("m2", plan.Directory{Path: "/mnt/b"})
 		}, plan.Wishes{Gone: []string{"m2"}},
-		"Give the new data directories on m2 |Keep the lost data of storaged on m2|Restart storaged on m2", 1,
+		"Give the new data directories on m2 |Restart storaged on m2|Keep the lost data of storaged on m2", 1,
 	},
 	{
 		"the PROXY protocol", thisVersion, func(m *machines) { m.edit("$", "  proxy.protocol.sources: 10.0.0.9\n") }, plan.Wishes{},

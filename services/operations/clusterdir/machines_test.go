@@ -188,7 +188,7 @@ func (m *machines) changeProcess(kind plan.Kind, p plan.Process) {
 func (m *machines) start(p plan.Process) {
 	m.site.Units[p.File()] = plan.Unit{Enabled: true, State: plan.Running, Health: plan.Ready, Since: m.clock, Version: m.site.Binaries[p.Host].Version}
 	for _, dir := range p.Dirs {
-		m.setDir(p.Host, plan.Directory{Path: dir, IsWritable: true, IsUsed: true, ID: "id of " + dir, ClusterID: "ours", NodeID: strconv.Itoa(p.ID)})
+		m.setDir(p.Host, plan.Directory{Path: dir, IsWritable: true, IsUsed: true, ClusterID: "ours", NodeID: strconv.Itoa(p.ID)})
 	}
 	switch {
 	case p.IsController():

@@ -92,6 +92,16 @@ func TestALineThatADynamicConfigOverrides(t *testing.T) {
 	}
 }
 
+func TestAMachinesLineNeedsOnlyItsNodesConfig(t *testing.T) {
+	const key = "log.scrub.bytes.per.second"
+	m := runningMachines(newFolder(t), thisVersion)
+	m.edit("host: m2", "host: m2\n    settings: {"+key+": 2000}")
+	m.site.Overrides = []plan.Override{{Key: key, Value: "1000"}}
+	m.wantRefused(plan.Wishes{}, "configs set node 2 "+key+"=2000")
+	m.site.Overrides = append(m.site.Overrides, plan.Override{Node: 2, Key: key, Value: "2000"})
+	m.wantRefused(plan.Wishes{}, "^<nil>$")
+}
+
 // failedStart has machines whose controllers have started, and have never found each other.
 func failedStart(t *testing.T) *machines {
 	m := bareMachines(newFolder(t))
@@ -159,7 +169,9 @@ func TestAFreedClusterCanBeginAgain(t *testing.T) {
 	must(t, err)
 	m.want(fmt.Sprint(d.Unconfirmed), "a running cluster may lose controllerd on m1.*--accept-outage")
 	m.take(d.Steps, plan.Wishes{})
+	m.write(d.Finish...)
 	m.site.Cluster = nil
+	m.edit("$", "  log.dirs: /mnt/other\n")
 	m.want(fmt.Sprint(m.begin(plan.Request{}, plan.Wishes{}).Steps), "Start controllerd on m1, m2, m3 ")
 }
 
@@ -184,7 +196,7 @@ func TestOnlyTheOperatorGivesADirectoryAway(t *testing.T) {
 		t.Errorf("got %s, want the owner to stay", steps)
 	}
 	steps := m.begin(plan.Request{}, plan.Wishes{Gone: []string{"m2"}}).Steps
-	m.want(fmt.Sprint(steps[0].Paths, steps[1].KeptDirs), `^map\[m2:\[/mnt/b\]\] \[id of /var/lib/chancery/data/storaged\]$`)
+	m.want(fmt.Sprint(steps[0].Paths), `^map\[m2:\[/mnt/b\]\]$`)
 }
 
 func TestANewMachineIsCheckedFirst(t *testing.T) {

@@ -34,6 +34,7 @@ const requestTimeout = 20 * time.Second
 type cluster struct {
 	ssh      machines
 	login    plan.Login
+	tls      *tls.Config
 	probes   *http.Client
 	gateways []plan.Process
 	// nodes is the number of storage nodes.
@@ -43,8 +44,9 @@ type cluster struct {
 }
 
 func newCluster(ssh machines, p *plan.Plan) *cluster {
-	c := &cluster{ssh: ssh, login: p.Login(), nodes: len(lists.Filter(p.Survey().Processes, plan.Process.IsNode))}
-	c.probes = &http.Client{Transport: &http.Transport{DialContext: c.dialOwn}, Timeout: requestTimeout}
+	c := &cluster{ssh: ssh, login: p.Login(), tls: tlsConfig(p.Login()), nodes: len(lists.Filter(p.Survey().Processes, plan.Process.IsNode))}
+	// A connection is kept only for the next look of a wait, because it takes a session.
+	c.probes = &http.Client{Transport: &http.Transport{DialContext: c.dialOwn, IdleConnTimeout: 2 * pollInterval}, Timeout: requestTimeout}
 	return c
 }
 
@@ -180,7 +182,7 @@ func (c *cluster) connect(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
-		return clientconfig.Secure(ctx, conn, address, c.tlsConfig())
+		return clientconfig.Secure(ctx, conn, address, c.tls.Clone())
 	}
 	c.client, err = kgo.NewClient(kgo.SeedBrokers(settings["bootstrap.servers"]), kgo.Dialer(dial), kgo.SASL(mechanism), kgo.ClientID(report.CommandsSoftware),
 		kgo.DisableClientMetrics(), kgo.RetryTimeout(2*time.Second), kgo.MetadataMinAge(10*time.Millisecond))
@@ -188,18 +190,18 @@ func (c *cluster) connect(ctx context.Context) error {
 }
 
 // tlsConfig accepts the certificates from before and after a change of the CA or of the address.
-func (c *cluster) tlsConfig() *tls.Config {
+func tlsConfig(login plan.Login) *tls.Config {
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		roots = x509.NewCertPool()
 	}
-	roots.AppendCertsFromPEM(c.login.Trusted)
+	roots.AppendCertsFromPEM(login.Trusted)
 	verify := func(state tls.ConnectionState) (err error) {
 		intermediates := x509.NewCertPool()
 		for _, issuer := range state.PeerCertificates[1:] {
 			intermediates.AddCert(issuer)
 		}
-		for _, name := range c.login.Names {
+		for _, name := range login.Names {
 			_, err = state.PeerCertificates[0].Verify(x509.VerifyOptions{DNSName: name, Roots: roots, Intermediates: intermediates})
 			if err == nil {
 				return nil

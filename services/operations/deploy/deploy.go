@@ -67,6 +67,7 @@ func Run(ctx context.Context, o Options) error {
 func (r *run) deploy(ctx context.Context) error {
 	defer r.ssh.close()
 	r.Deploys = true
+	r.Frees = len(r.Free) > 0
 	if !r.DryRun {
 		unlock, err := clusterdir.Lock(r.Dir)
 		if err != nil {
@@ -79,8 +80,8 @@ func (r *run) deploy(ctx context.Context) error {
 		return err
 	}
 	r.cluster = newCluster(r.ssh, r.plan)
-	defer r.cluster.close()
-	if len(r.Free) > 0 {
+	defer func() { r.cluster.close() }()
+	if r.Frees {
 		return r.freeMachines(ctx)
 	}
 	site, err := r.observe(ctx)
@@ -96,6 +97,8 @@ func (r *run) deploy(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		r.cluster.close()
+		r.cluster = newCluster(r.ssh, r.plan)
 		r.cluster.reachThrough(lists.Filter(r.plan.Survey().Processes, plan.Process.IsGateway))
 	}
 	r.steps, err = r.plan.Deploy(site, r.Wishes)

@@ -3,41 +3,40 @@ package deploy
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/operations/clusterdir"
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
 
-// freeMachines is a run with --free. It leaves the folder and the load balancers as they are.
+// freeMachines is a run with --free. It leaves the load balancers as they are.
 func (r *run) freeMachines(ctx context.Context) error {
 	survey := r.plan.SurveyOf(r.Free)
-	survey.Staying = slices.Sorted(maps.Keys(survey.Hosts))
 	site, err := r.observeSurvey(ctx, survey)
 	if err != nil {
 		return err
 	}
 	r.steps, err = r.plan.Free(survey, site, r.Wishes)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case len(r.steps.Steps) == 0:
-		r.say("The machines are free already.")
-		return nil
 	}
 	r.show()
-	if r.DryRun {
+	if r.DryRun && len(r.steps.Steps) > 0 {
 		r.showPreview(nil)
 		return nil
 	}
 	if r.steps.Unconfirmed != nil {
 		return fmt.Errorf("nothing was changed, because %w", r.steps.Unconfirmed)
 	}
-	if err := r.takeAll(ctx); err != nil {
-		return err
+	if !r.DryRun {
+		if err := r.takeAll(ctx); err != nil {
+			return err
+		}
+		if err := clusterdir.Apply(r.Dir, r.steps.Finish...); err != nil {
+			return err
+		}
 	}
-	r.say("\nThe machines are free.")
+	r.say("The machines are free.")
 	return nil
 }
 

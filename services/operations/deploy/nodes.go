@@ -144,7 +144,7 @@ func (r *run) undrain(ctx context.Context, s plan.Step) error {
 
 func (r *run) giveUp(ctx context.Context, s plan.Step) error {
 	return r.request(ctx, func(ctx context.Context, admin *kafkaadmin.Admin) error {
-		_, err := admin.ChangeBalancer(ctx, balance.Change{GiveUp: []balance.LostDirs{{Node: idOf(s.Processes[0]), Except: s.KeptDirs}}})
+		_, err := admin.ChangeBalancer(ctx, balance.Change{GiveUp: []balance.LostDirs{{Node: idOf(s.Processes[0]), All: s.AllDirs}}})
 		return err
 	})
 }

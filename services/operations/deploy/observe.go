@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -245,7 +246,7 @@ func (r *run) observeService(ctx context.Context, running []plan.Process, site *
 	failed := r.try(ctx, r.ways(ctx, false))
 	for _, f := range lists.Filter(failed, failure.isSeen) {
 		b := site.Balancers[f.Balancer]
-		b.Failure = f.Error()
+		b.Failure = cmp.Or(b.Failure, f.Error())
 		site.Balancers[f.Balancer] = b
 	}
 	reasons := r.withoutStore(ctx, lists.Filter(running, func(p plan.Process) bool { return p.Service == plan.Tiering }))

@@ -132,7 +132,7 @@ func aboutDir(path string, use func(plan.Directory)) question {
 		values := metaproperties.Values(data)
 		use(plan.Directory{
 			Path: path, IsWritable: fields[0] == "writable", IsUsed: len(fields) > 1,
-			ID: values["directory.id"], ClusterID: values["cluster.id"], NodeID: values["node.id"],
+			ClusterID: values["cluster.id"], NodeID: values["node.id"],
 		})
 		return err
 	}}

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -41,7 +42,7 @@ type failure struct {
 
 func (f failure) Error() string {
 	who := "no gateway answers"
-	if f.Gateway.IsGateway() {
+	if f.Gateway.IsGateway() && !errors.Is(f.err, errRefused) { // Only HAProxy itself can refuse the connection.
 		who = f.Gateway.String() + " does not answer"
 	}
 	if !f.isSeen() {
@@ -65,7 +66,7 @@ func (all failures) join() error {
 		return nil
 	}
 	return fmt.Errorf("%w\nSee 'journalctl -u haproxy' there, and the gateway's log. proxy.protocol.sources must have the address from which HAProxy "+
-		"connects, and no firewall may be between them", errors.Join(lists.Map(all, func(f failure) error { return f })...))
+		"connects, and no firewall may be between them", errors.New(strings.Join(lists.Distinct(lists.Map(all, failure.Error)), "\n")))
 }
 
 // ways returns those through all managed load balancers, as far as they lead to a gateway that is ready.
@@ -127,7 +128,7 @@ func (r *run) greet(ctx context.Context, from, address string, isOperators bool)
 		return fmt.Errorf("port %s: %w", port, err)
 	}
 	defer conn.Close()
-	config := r.cluster.tlsConfig()
+	config := r.cluster.tls.Clone()
 	if !isOperators {
 		config.VerifyConnection = nil
 	}

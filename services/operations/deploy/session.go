@@ -34,24 +34,38 @@ type session struct {
 
 // open starts a line of sh, which runs until it ends or the session is closed. The context only limits the start.
 func (r *remote) open(ctx context.Context, host, line string) (*session, error) {
-	options, end, err := r.logins.session(ctx, host)
-	if err != nil {
-		return nil, err
+	for attempt := 1; ; attempt++ {
+		c, err := r.logins.reserve(ctx, host)
+		if err != nil {
+			return nil, err
+		}
+		s, err := r.begin(ctx, c, line)
+		if _, isSSHs := errors.AsType[unreachable](err); !isSSHs || attempt == openAttempts || c.isUsers.Load() {
+			return s, err
+		}
+		r.logins.noteFailure(ctx, c)
 	}
+}
+
+// openAttempts allows for a limit of sessions that is found step by step. A line that has not begun is safe to send again.
+const openAttempts = 2 * sessionsPerLogin
+
+// begin is one attempt. It releases the login when the session ends.
+func (r *remote) begin(ctx context.Context, c *login, line string) (*session, error) {
 	near, far, err := socketPair()
 	if err != nil {
-		end()
+		r.logins.release(c)
 		return nil, err
 	}
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var stderr bytes.Buffer
-	cmd := r.logins.ssh(life, host, options, startShell)
+	cmd := r.logins.ssh(life, c.host, c.options(), startShell)
 	cmd.Stdin = far
 	cmd.Stdout = far
 	cmd.Stderr = &stderr
 	startErr := errors.Join(cmd.Start(), far.Close())
 	s := &session{UnixConn: near, output: bufio.NewReader(near), cancel: cancel, wait: sync.OnceValue(func() error {
-		defer end()
+		defer r.logins.release(c)
 		if startErr != nil {
 			return startErr
 		}

@@ -64,9 +64,9 @@ func (r *rollout) mayGiveUp() bool {
 	return !slices.ContainsFunc(append(r.otherVersions(), r.target()), clustersettings.GivenUpDirs.IsMissingIn)
 }
 
-// replacedNodes have lost a disk or their machine, and are to start again under their ids.
+// replacedNodes stay under their ids, and may have lost a disk or their machine. Once one has restarted, only the cluster can tell which.
 func (r *rollout) replacedNodes() []Process {
-	return lists.Filter(r.wanted, func(p Process) bool { return p.IsNode() && r.isKnown(p) && r.hasNewDisk(p) })
+	return lists.Filter(r.wanted, func(p Process) bool { return r.mayHaveReplicas(p) && slices.Contains(r.Gone, p.Host) && r.hasRun() })
 }
 
 // goneNodes have left with their machines.
@@ -74,18 +74,12 @@ func (r *rollout) goneNodes() []Process {
 	return lists.Filter(r.leaving, func(p Process) bool { return r.mayHaveReplicas(p) && r.isGone(p.Host) })
 }
 
-// giveUp keeps the directories that storage nodes have lost from registering again. It needs the registration that still has them.
+// giveUp keeps the directories that storage nodes have lost from registering again.
 func (r *rollout) giveUp(nodes []Process) []Step {
 	if !r.mayGiveUp() {
 		return nil
 	}
-	return lists.Map(nodes, func(p Process) Step {
-		s := Step{Kind: GiveUp, Processes: []Process{p}}
-		if !r.isGone(p.Host) {
-			s.KeptDirs = lists.Map(r.data(p), func(dir Directory) string { return dir.ID })
-		}
-		return s
-	})
+	return lists.Map(nodes, func(p Process) Step { return Step{Kind: GiveUp, Processes: []Process{p}, AllDirs: r.isGone(p.Host)} })
 }
 
 func (r *rollout) diskNotes() (notes []string) {

@@ -22,6 +22,7 @@ func (p *Plan) SurveyOf(hosts []string) Survey {
 		hosts = sortedKeys(whole.Hosts)
 	}
 	s := Survey{Hosts: map[string][]string{}, planner: p.planner}
+	s.Staying = lists.Filter(whole.Staying, func(host string) bool { return slices.Contains(hosts, host) })
 	for _, host := range hosts {
 		s.Hosts[host] = lists.Distinct(append(identityFiles(), whole.Hosts[host]...))
 		s.Processes = append(s.Processes, lists.Filter(Units(host), func(p Process) bool { return p.Service != wholeCluster })...)
@@ -29,14 +30,18 @@ func (p *Plan) SurveyOf(hosts []string) Survey {
 	return s
 }
 
-// Free plans to free the machines of such a survey, whichever cluster they belong to.
+// Free plans to free the machines of such a survey, whichever cluster they belong to. If those are all of the folder's, it is new afterwards,
+// apart from its keys.
 func (p *Plan) Free(s Survey, site *Site, w Wishes) (*Deployment, error) {
 	r := &rollout{planner: p.planner, Wishes: w, site: site}
-	hosts := sortedKeys(s.Hosts)
+	hosts := lists.Filter(sortedKeys(s.Hosts), func(host string) bool { return !site.Aliases[host] })
 	if silent := lists.Filter(hosts, func(host string) bool { return !r.answers(host) }); len(silent) > 0 {
 		return nil, fmt.Errorf("nothing was changed, because these cannot be reached, so name only the others:\n%s", r.reasons(silent))
 	}
 	d := &Deployment{Steps: r.free(hosts), rollout: r}
+	if isWhole := len(without(r.hosts(), sortedKeys(s.Hosts))) == 0; isWhole && !r.last.isNew() {
+		d.Finish = []Write{r.last.withoutMembers().write()}
+	}
 	for _, host := range hosts {
 		for _, dir := range r.dataOn(host) {
 			d.Notes = append(d.Notes, fmt.Sprintf("%s on %s has the data of node %s of the cluster %s.", dir.Path, host, dir.NodeID, dir.ClusterID))

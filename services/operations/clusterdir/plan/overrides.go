@@ -29,12 +29,24 @@ func (o Override) resource() string {
 
 func (o Override) line() configdef.Line { return configdef.Line(o.Key + "=" + o.Value) }
 
+// holdsFor reports whether a process follows the config. A storage node's own comes before the cluster's.
+func (o Override) holdsFor(p Process, all []Override) bool {
+	isOwn := func(other Override) bool { return p.IsNode() && other.Node == p.ID && other.Key == o.Key }
+	return isOwn(o) || o.Node == 0 && !slices.ContainsFunc(all, isOwn)
+}
+
+func (o Override) deleteCommand() string {
+	return fmt.Sprintf("chancery configs delete %s %s", o.resource(), o.Key)
+}
+
 // overridden is a line of the operator's to which a dynamic config gives another value.
 type overridden struct {
 	Override
 	setting configdef.ClusterSetting
 	key     string
 	own     configdef.Line
+	// remedy is the command that lets the line hold, and changes nothing for other machines.
+	remedy string
 	// isChanged means that this run changes the line.
 	isChanged bool
 }
@@ -53,7 +65,7 @@ func (r *rollout) overridden(overrides []Override) (all []overridden) {
 		}
 		s := configdef.ClusterSetting{Def: d}
 		keys := lists.Filter(ownKeys, func(key string) bool { return configdef.SettingName(key) == d.Name })
-		for _, p := range lists.Filter(r.wanted, func(p Process) bool { return o.Node == 0 || p.IsNode() && p.ID == o.Node }) {
+		for _, p := range lists.Filter(r.wanted, func(p Process) bool { return o.holdsFor(p, overrides) }) {
 			before := r.site.Settings[p.File()]
 			for _, key := range keys {
 				value, isSet := r.final.Settings[p.File()][key]
@@ -62,7 +74,8 @@ func (r *rollout) overridden(overrides []Override) (all []overridden) {
 					continue
 				}
 				was, wasSet := before[key]
-				all = append(all, overridden{o, s, key, own, before != nil && (!wasSet || !s.Same(own, plainLine(key, was)))})
+				isChanged := before != nil && (!wasSet || !s.Same(own, plainLine(key, was)))
+				all = append(all, overridden{o, s, key, own, r.remedy(o, p, key, s.Name+"="+s.Text(own)), isChanged})
 			}
 		}
 	}
@@ -84,15 +97,22 @@ func (o overridden) cost() string {
 	return ""
 }
 
-func (o overridden) setCommand() string {
-	return fmt.Sprintf("chancery configs set %s %s", o.resource(), shell.Word(o.setting.Name+"="+o.setting.Text(o.own)))
+func (r *rollout) remedy(o Override, p Process, key, assignment string) string {
+	m, _ := lists.Find(r.next.Cluster.Machines, func(m Machine) bool { return m.Host == p.Host })
+	if _, isMachines := m.Settings[key]; isMachines {
+		if !p.IsNode() { // No other process has dynamic configs of its own.
+			return o.deleteCommand()
+		}
+		o.Node = p.ID
+	}
+	return fmt.Sprintf("chancery configs set %s %s", o.resource(), shell.Word(assignment))
 }
 
-// RefuseOverridden names the lines that the run changes, and that would have no effect. It does not advise to delete the dynamic config: the
+// RefuseOverridden names the lines that the run changes, and that would have no effect. It does not advise to delete a dynamic retention: the
 // machines' former line would hold until the restarts, and may keep less than either.
 func (d *Deployment) RefuseOverridden(overrides []Override) error {
 	reasons := lists.Pick(d.rollout.overridden(overrides), func(o overridden) (string, bool) {
-		return fmt.Sprintf("%s: undo the edit, or first run \"%s\"%s", o, o.setCommand(), o.cost()), o.isChanged
+		return fmt.Sprintf("%s: undo the edit, or first run \"%s\"%s", o, o.remedy, o.cost()), o.isChanged
 	})
 	return errors.Join(lists.Map(lists.Distinct(reasons), errors.New)...)
 }
@@ -101,9 +121,9 @@ func (d *Deployment) RefuseOverridden(overrides []Override) error {
 func (r *rollout) overrideNotes() []string {
 	older := slices.DeleteFunc(r.overridden(r.site.Overrides), func(o overridden) bool { return o.isChanged })
 	return lists.Distinct(lists.Map(older, func(o overridden) string {
-		command := fmt.Sprintf("chancery configs delete %s %s", o.resource(), o.Key)
+		command := o.deleteCommand()
 		if o.Key == "min.insync.replicas" && o.Node == 0 { // The cluster always has this one.
-			command = o.setCommand()
+			command = o.remedy
 		}
 		return fmt.Sprintf("Warning: %s. To let the line hold, run \"%s\"%s.", o, command, o.cost())
 	}))

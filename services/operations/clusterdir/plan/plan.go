@@ -47,6 +47,8 @@ type Request struct {
 	Renew   bool
 	// Deploys means that the command drains nodes and changes voters itself.
 	Deploys bool
+	// Frees means that the command only frees machines, so no change of ClusterFile is refused.
+	Frees bool
 	// StartOver makes the folder forget its members and their ids, and keep its keys; see Plan.StartsOver.
 	StartOver bool
 	// With these flags the operator vouches for what files cannot show. Drained and Moved are hosts whose storage node has no replicas
@@ -116,7 +118,11 @@ func Make(r Request, folder Files, now time.Time, source KeySource) (*Plan, erro
 		return nil, err
 	}
 	p := &planner{Request: r, folder: folder, now: now, source: source, last: last, lineage: lineage, generated: Files{}}
-	for _, step := range []func() error{p.readCluster, p.refuseSlips, p.loadKeys, p.generate, p.refuse} {
+	steps := []func() error{p.readCluster, p.loadKeys, p.generate}
+	if !r.Frees {
+		steps = append(steps, p.refuseSlips, p.refuse)
+	}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return nil, err
 		}

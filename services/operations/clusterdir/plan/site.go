@@ -165,8 +165,8 @@ type Directory struct {
 	// IsWritable means that the service's user owns it, or could create it.
 	IsWritable bool
 	// IsUsed means that it has a meta.properties, from which the ids are.
-	IsUsed                bool
-	ID, ClusterID, NodeID string
+	IsUsed            bool
+	ClusterID, NodeID string
 }
 
 // Balancer is a host that may run the cluster's HAProxy.

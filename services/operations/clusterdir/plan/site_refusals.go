@@ -31,7 +31,7 @@ func (r *rollout) refuseMachines() error {
 		}
 		if r.site.Aliases[host] {
 			errs = append(errs, fmt.Errorf("%s is the same machine as another host of the folder, but a machine cannot change its name: "+
-				"put the former one back into %s", host, ClusterFile))
+				"put the former one back into %s; to give the cluster up and begin anew, run 'chancery deploy --free all'", host, ClusterFile))
 		}
 	}
 	if len(errs) > 0 {
@@ -235,7 +235,7 @@ func (r *rollout) confirmHiddenClients() error {
 // confirmLogin ends a run before its first step if a later one would have to ask the cluster.
 func (r *rollout) confirmLogin(steps []Step) error {
 	asks := func(s Step) bool {
-		return s.Kind == Drain || s.Kind == RemoveVoter || s.Kind == Restart && s.Processes[0].IsNode() && !r.AcceptOutage
+		return s.Kind == Drain || s.Kind == RemoveVoter || s.Kind == GiveUp || s.Kind == Restart && s.Processes[0].IsNode() && !r.AcceptOutage
 	}
 	if !r.site.RefusesLogin || !slices.ContainsFunc(steps, asks) {
 		return nil

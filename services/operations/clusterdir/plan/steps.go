@@ -71,8 +71,8 @@ type Step struct {
 	// Paths are the directories of Own, and the names in InstallDir of Discard, by host.
 	Paths      map[string][]string
 	Generation Generation
-	// KeptDirs are the ids of the directories that GiveUp spares.
-	KeptDirs []string
+	// AllDirs means that GiveUp includes the directories with which the node is still registered.
+	AllDirs bool
 	// Config is HAProxy's file. Spreads means that its former processes may have clients, so that a Spread follows.
 	Config  string
 	Spreads bool
@@ -148,7 +148,6 @@ func (r *rollout) steps() []Step {
 	steps := slices.Concat(
 		r.preparations(),
 		r.previewRestore(),
-		r.giveUp(r.replacedNodes()),
 		r.starts(),
 		each(RemoveVoter, lists.Filter(dead, r.mayVote)),
 		r.joins(),
@@ -159,6 +158,7 @@ func (r *rollout) steps() []Step {
 		restarts,
 		together(Start, lists.Filter(r.wanted, r.startsLate)),
 		r.newKeys(),
+		r.giveUp(r.replacedNodes()),
 		together(Drain, lists.Filter(live, r.mayHaveReplicas)),
 		each(RemoveVoter, lists.Filter(live, r.mayVote)),
 		each(Remove, lists.Filter(r.leaving, r.hasRemains)),

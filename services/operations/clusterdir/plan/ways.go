@@ -7,6 +7,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/nodepool"
 )
 
+// portsForEachGateway bounds the brokers' ports on the way to one gateway, or the connections would grow with the square of the machines.
+const portsForEachGateway = 8
+
 // Way is how a client on the host of a load balancer reaches gateways through its HAProxy.
 type Way struct {
 	Balancer string
@@ -48,7 +51,7 @@ func (p *Plan) Ways(balancer, config string, isFinal bool) []Way {
 	ways := []Way{way(Process{}, local, offsets)}
 	routes := routesIn(config)
 	for _, g := range lists.Filter(s.members(), func(p Process) bool { return p.IsGateway() && routes[p.Host] != "" }) {
-		ways = append(ways, way(g, routes[g.Host], offsets[len(offsets)-1:])) // A gateway listens on its whole range, or on none of it.
+		ways = append(ways, way(g, routes[g.Host], offsets[max(0, len(offsets)-portsForEachGateway):]))
 	}
 	return ways
 }
