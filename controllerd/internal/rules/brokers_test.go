@@ -522,7 +522,9 @@ func TestADirectoryThatWasGivenUpStaysOut(t *testing.T) {
 		}
 		return errcode.Code(w.apply(w.m.RegisterBroker(req)).(*kmsg.BrokerRegistrationResponse).ErrorCode)
 	}
-	first, second, replacement := uuid.UUID(w.dirs[1]), uuid.UUID(w.dirs[2]), uuid.Random()
+	first := uuid.UUID(w.dirs[1])
+	second := uuid.UUID(w.dirs[2])
+	replacement := uuid.Random()
 	register(2, replacement)
 	if err := change(balance.Change{GiveUp: []balance.LostDirs{{Node: 1, All: true}, {Node: 2}, {Node: 9}}}); err != nil {
 		t.Fatal(err)

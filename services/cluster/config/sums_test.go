@@ -9,7 +9,8 @@ import (
 
 func TestAFileOfInitHasTheSumsOfWhatItNames(t *testing.T) {
 	dir := t.TempDir()
-	own, named := filepath.Join(dir, "gateway.properties"), filepath.Join(dir, "ca.pem")
+	own := filepath.Join(dir, "gateway.properties")
+	named := filepath.Join(dir, "ca.pem")
 	text := InitHeader + "\ncluster.ssl.truststore.location=" + named + "\nssl.keystore.location=" + dir + "/missing.pem\n"
 	for name, data := range map[string]string{own: text, named: "a CA", filepath.Join(dir, "other.pem"): "another"} {
 		if err := os.WriteFile(name, []byte(data), 0o600); err != nil {

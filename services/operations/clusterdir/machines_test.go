@@ -55,7 +55,8 @@ func (m *machines) preview(r plan.Request, w plan.Wishes) (*plan.Plan, *plan.Dep
 	p, err := m.plan(r)
 	must(m.T, err)
 	m.lookAtDirs(p)
-	if r.StartOver = p.StartsOver(m.site, w); r.StartOver {
+	r.StartOver = p.StartsOver(m.site, w)
+	if r.StartOver {
 		p, err = m.plan(r)
 		must(m.T, err)
 	}

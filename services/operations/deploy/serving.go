@@ -147,7 +147,7 @@ func (r *run) greet(ctx context.Context, from, address string, isOperators bool)
 	if err == nil {
 		_, err = io.CopyN(io.Discard, secure, int64(size))
 	}
-	if err = errors.Join(writeErr, err); err != nil {
+	if err := errors.Join(writeErr, err); err != nil {
 		return fmt.Errorf("port %s: ApiVersions: %w", port, err)
 	}
 	return nil

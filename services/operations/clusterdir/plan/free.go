@@ -122,7 +122,8 @@ func (r *rollout) failedAttempt() []string {
 		return nil
 	}
 	hasOtherPart := func(p Process) bool {
-		was, is := r.site.Settings[p.File()], r.next.Settings[p.File()]
+		was := r.site.Settings[p.File()]
+		is := r.next.Settings[p.File()]
 		isOther := is == nil || was["node.id"] != is["node.id"] || was[votersKey] != is[votersKey]
 		return was != nil && isOther || r.unit(p).isInUse() && !r.trustsUs(p.Host)
 	}

@@ -23,7 +23,8 @@ var (
 )
 
 func (p *planner) refuseSlips() error {
-	before, after := p.last.Cluster, p.next.Cluster
+	before := p.last.Cluster
+	after := p.next.Cluster
 	errs := []error{refuseChanged(before.Settings, after.Settings, after.Settings)}
 	for _, m := range after.Machines {
 		was, _ := lists.Find(before.Machines, func(other Machine) bool { return other.Host == m.Host })

@@ -367,7 +367,10 @@ func (r *rollout) restarts(mustRestart func(Process) bool) (steps []Step) {
 		return 0
 	}
 	slices.SortStableFunc(processes, func(a, b Process) int {
-		return cmp.Or(cmp.Compare(slices.Index(services, serviceOf(a.Service)), slices.Index(services, serviceOf(b.Service))), cmp.Compare(rank(a), rank(b)))
+		if a.Service == b.Service {
+			return cmp.Compare(rank(a), rank(b))
+		}
+		return cmp.Compare(slices.Index(services, serviceOf(a.Service)), slices.Index(services, serviceOf(b.Service)))
 	})
 	pending := r.pendingSwitches()
 	for _, p := range processes {
