@@ -45,6 +45,17 @@ func TestAnOlderCopyOfTheFolderChangesNothing(t *testing.T) {
 	m.wantRefused(plan.Wishes{ShortenRetention: true}, "files of generation 3")
 }
 
+func TestAnOlderCopyUndoesTheOthersCredentialsToo(t *testing.T) {
+	m := runningMachines(newFolder(t), thisVersion)
+	m.edit(`(host: m2\n.*\n.*\[)`, "${1}mirroring, ")
+	m.deploy(plan.Request{}, plan.Wishes{})
+	m.deployFromCopy(plan.Wishes{}, func() { m.files["credentials/east.properties"] = []byte("secret") })
+	d := m.begin(plan.Request{}, plan.Wishes{AcceptOldFolder: true})
+	m.want(strings.Join(d.Changes, "\n"), `^remove credentials/east.properties \(m2\)$`)
+	m.take(d.Steps[:1], plan.Wishes{}) // The machines get the generation, and the run is interrupted.
+	m.want(m.deploy(plan.Request{}, plan.Wishes{}), "^Delete the removed credentials on m2")
+}
+
 func TestCopiesThatChangeSeparatelyAreToldApart(t *testing.T) {
 	m := runningMachines(newFolder(t), thisVersion)
 	other := maps.Clone(m.files)

@@ -206,13 +206,13 @@ func (r *rollout) whyNotOwn(host string) string {
 func (r *rollout) changes() []string {
 	hosts := hostsOf(r.wanted)
 	files := lists.Filter(sortedKeys(r.final.Sums), func(file string) bool { return slices.Contains(hosts, hostOf(file)) })
-	files = append(files, r.retired()...)
 	lines := summarize(files, func(file, name string) []string {
 		if r.site.Sums[file] == r.final.Sums[file] {
 			return nil
 		}
 		return differences(r.site.contents, r.final.contents, file, name)
 	})
+	lines = append(lines, summarize(r.retired(), func(_, name string) []string { return []string{"remove " + name} })...)
 	if installing := lists.Filter(hosts, r.needsPackage); len(installing) > 0 {
 		lines = append(lines, fmt.Sprintf("install chancery %s (%s)", r.target(), strings.Join(installing, ", ")))
 	}
@@ -302,6 +302,7 @@ func (r *rollout) balancerNotes(e entrance, steps []Step) []string {
 // is interrupted: ids are stored before any machine gets one, and a removed process is forgotten only after its last step.
 func (r *rollout) commits(isComplete bool) (begin, finish []Write) {
 	during := *r.next
+	during.Retired = lists.Distinct(slices.Concat(r.next.Retired, r.othersCredentials()))
 	during.ChangingCA = r.last.ChangingCA || r.changesTrust()
 	entrances := r.next.Cluster.entrances()
 	during.Managed = slices.Concat(lists.Flat(entrances, r.ownBalancers), lists.Flat(entrances, r.missedBalancers))
@@ -311,7 +312,7 @@ func (r *rollout) commits(isComplete bool) (begin, finish []Write) {
 	after.Leaving = lists.Filter(r.next.Leaving, func(p Process) bool { return !slices.Contains(removed, p.File()) })
 	gone := lists.Filter(r.leaving, func(p Process) bool { return p.IsNode() && r.isGone(p.Host) })
 	after.GivenUp = slices.Concat(r.next.GivenUp, gone)
-	after.Retired = lists.Filter(r.next.Retired, func(file string) bool { return slices.Contains(r.unanswered(), hostOf(file)) })
+	after.Retired = lists.Filter(during.Retired, func(file string) bool { return slices.Contains(r.unanswered(), hostOf(file)) })
 	return []Write{r.nextLineage().write(), during.write()}, []Write{after.write()}
 }
 

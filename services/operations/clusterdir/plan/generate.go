@@ -65,8 +65,7 @@ func (p *planner) generate() error {
 		p.next.Sums[path] = sum(data)
 	}
 	p.next.Retired = lists.Filter(lists.Distinct(append(p.last.generatedPaths(), p.last.Retired...)), func(path string) bool {
-		_, name, _ := strings.Cut(path, "/")
-		return credentialsFile.MatchString(name) && !p.generated.has(path)
+		return isMachinesCredentials(path) && !p.generated.has(path)
 	})
 	return nil
 }
@@ -100,6 +99,11 @@ func (p *planner) addProcess(process process, settings Settings) error {
 		}
 	}
 	return p.addKeyStore(dir+keyStoreOf(process.name), certs.ForRole(mtls.Role(process.name), []string{process.Host}))
+}
+
+func isMachinesCredentials(path string) bool {
+	_, name, _ := strings.Cut(path, "/")
+	return credentialsFile.MatchString(name)
 }
 
 // credentials leaves out the backups of editors, which have former passwords.

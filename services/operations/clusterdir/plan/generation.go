@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"chancery.example/chancery.git/services/base/lists"
 )
@@ -24,6 +25,8 @@ type Generation struct {
 	ID     string `json:"id"`
 	// Contents is a checksum of all files.
 	Contents string `json:"contents"`
+	// Credentials are the paths of those among them, separated by commas, so that a copy which lacks some can delete them.
+	Credentials string `json:"credentials,omitempty"`
 }
 
 // lineage is the folder's generation, with the ids of the earlier ones.
@@ -77,7 +80,7 @@ func (r *rollout) deployed(host string) (g Generation, found bool) {
 // nextLineage returns the generation of this run. It follows the machines' too, so that no other copy undoes a run that the operator has forced.
 func (r *rollout) nextLineage() lineage {
 	contents := shortSum(r.next.Sums)
-	unknown := lists.Filter(lists.Pick(r.hosts(), r.deployed), func(g Generation) bool { return !r.lineage.knows(g) })
+	unknown := r.unknownGenerations()
 	switch {
 	case len(unknown) == 0 && contents == r.lineage.Contents:
 		return r.lineage
@@ -85,12 +88,32 @@ func (r *rollout) nextLineage() lineage {
 		// Another copy has deployed the same files, so this one joins its generation.
 		return lineage{unknown[0], r.lineage.successor(contents).Earlier}
 	}
-	return r.lineage.successor(contents, unknown...)
+	next := r.lineage.successor(contents, unknown...)
+	next.Credentials = strings.Join(lists.Filter(sortedKeys(r.generated), isMachinesCredentials), ",")
+	return next
 }
 
-// confirmOldFolder demands --accept-old-folder if the machines were changed from another copy. A folder that was rebuilt from them is new.
+// othersCredentials returns those that another copy of the folder has brought to the machines, and that this one lacks.
+func (r *rollout) othersCredentials() []string {
+	if r.isRebuilt() { // It may only have forgotten them.
+		return nil
+	}
+	brought := lists.Flat(r.unknownGenerations(), func(g Generation) []string { return lists.Split(g.Credentials) })
+	return lists.Filter(brought, func(path string) bool {
+		return isMachinesCredentials(path) && !r.generated.has(path) && slices.Contains(r.hosts(), hostOf(path))
+	})
+}
+
+func (r *rollout) unknownGenerations() []Generation {
+	return lists.Filter(lists.Pick(r.hosts(), r.deployed), func(g Generation) bool { return !r.lineage.knows(g) })
+}
+
+// isRebuilt reports whether the folder was made from the machines, and has not deployed anything since.
+func (r *rollout) isRebuilt() bool { return r.last.Adopted && r.lineage.ID == "" }
+
+// confirmOldFolder demands --accept-old-folder if the machines were changed from another copy.
 func (r *rollout) confirmOldFolder() error {
-	if r.AcceptOldFolder || r.last.Adopted && r.lineage.ID == "" {
+	if r.AcceptOldFolder || r.isRebuilt() {
 		return nil
 	}
 	for _, host := range r.hosts() {

@@ -247,7 +247,10 @@ func (r *rollout) copy(from contents, to fileSet) Step {
 
 // retired returns the credentials that have left the folder, and that a machine of ours still has.
 func (r *rollout) retired() []string {
-	return lists.Filter(r.next.Retired, func(file string) bool { return r.site.Sums[file] != "" && !r.isGone(hostOf(file)) })
+	own := lists.Filter(r.next.Retired, func(file string) bool { return r.site.Sums[file] != "" })
+	return lists.Filter(lists.Distinct(append(own, r.othersCredentials()...)), func(file string) bool {
+		return r.answers(hostOf(file)) && !r.isGone(hostOf(file))
+	})
 }
 
 func (r *rollout) discard() []Step {
