@@ -177,7 +177,6 @@ type Log struct {
 	// historyInDoubt means that the log already had a history when it was opened. Local retention may have deleted those records, or
 	// an older release, which wrote no marker, may have skipped them.
 	historyMarked, historyInDoubt bool
-	historyLost                   atomic.Bool
 
 	losses  Losses
 	purges  Purges
