@@ -250,8 +250,7 @@ func (s *site) diagnosedHealthy() error {
 		code = exitFound
 		known := s.l.faulted && slices.Contains(aftermath, f.Check) || s.damagedSegment && f.Check == "truncated" ||
 			s.l.refusedAt[s.name] && f.Check == "produce-refused" || f.Check == "compaction-overdue" && s.l.holdsCompactionUp()
-		isHostBusy := f.Check == "overload" && strings.Contains(f.Summary, "short of CPU") // The lives share the machine's cores.
-		if !known && !isHostBusy {
+		if !known {
 			return fmt.Errorf("it finds %+v in %.3000s", f, r.out)
 		}
 		s.l.excuses.add(excuseFinding)
