@@ -9,7 +9,6 @@ import (
 	"chancery.example/chancery.git/services/base/vfs"
 	"chancery.example/chancery.git/services/cluster/config"
 	"chancery.example/chancery.git/services/testkit/slots"
-	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // stopTime bounds the graceful shutdown of a process in a test.
@@ -67,7 +66,7 @@ func (a *All) Start() {
 	Must(a.t, app.CompleteAll(settings, flags))
 	p, err := app.New(app.Options{Target: app.All, Settings: settings, Version: "test", Logger: newLogger(a.t, &a.log), Disk: a.options.Disk})
 	Must(a.t, err)
-	ctx, cancel := context.WithTimeout(a.t.Context(), wait.DefaultLimit) // A start may include a whole restore.
+	ctx, cancel := context.WithTimeout(a.t.Context(), readyTime)
 	defer cancel()
 	Must(a.t, p.Start(ctx))
 	a.process = p
