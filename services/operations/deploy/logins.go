@@ -120,8 +120,8 @@ func (l *logins) release(c *login) {
 	c.sessions--
 }
 
-// noteFailure is told of a released session that has not begun. If its connection is still there, sshd has refused it. Otherwise the next one
-// logs in again.
+// noteFailure handles a session that could not start, after its release. If its connection is still open, sshd has refused it, so the limit
+// is lowered. Otherwise the next session logs in again.
 func (l *logins) noteFailure(ctx context.Context, c *login) {
 	if l.ssh(ctx, c.host, c.control("check")).Run() != nil {
 		_ = os.Remove(c.socket) // Usually ssh has done that.

@@ -236,7 +236,7 @@ func (r *rollout) notes(steps []Step) (notes []string) {
 		notes = append(notes, fmt.Sprintf("Warning: --gone %s has no effect, because the folder has no such machine, or has finished its removal.", host))
 	}
 	if len(r.freeing) > 0 {
-		notes = append(notes, "The machines have the remains of a start that never had a quorum, so the cluster begins anew.")
+		notes = append(notes, "The machines have the remains of a start that never had a quorum, so the cluster is started again from empty directories.")
 	}
 	switch {
 	case r.site.RefusesLogin:

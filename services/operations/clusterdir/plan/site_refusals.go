@@ -31,7 +31,7 @@ func (r *rollout) refuseMachines() error {
 		}
 		if r.site.Aliases[host] {
 			errs = append(errs, fmt.Errorf("%s is the same machine as another host of the folder, but a machine cannot change its name: "+
-				"put the former one back into %s; to give the cluster up and begin anew, run 'chancery deploy --free all'", host, ClusterFile))
+				"put the former one back into %s; to give the cluster up and start again, run 'chancery deploy --free all'", host, ClusterFile))
 		}
 	}
 	if len(errs) > 0 {
