@@ -15,7 +15,15 @@ const reportTimeout = 2 * time.Second
 // expectsMoves reports whether clients with a cluster-wide limit may move here. The gateway then reports without traffic too, to have
 // their shares at hand.
 func (m *Manager) expectsMoves() bool {
-	return m.clusterScope(m.deps.Image()) || m.deps.Image().Tenants() != nil
+	image := m.deps.Image()
+	return image.Tenants() != nil || m.clusterScope(image) && hasClientQuotas(image)
+}
+
+func hasClientQuotas(image metadata.Reader) bool {
+	for range image.ClientQuotas() {
+		return true
+	}
+	return false
 }
 
 // report exchanges one message with the allocator.

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/fake"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
 // pass lets fake time pass.
@@ -43,26 +44,29 @@ func TestAGatewayWithoutClientsHasTheSharesWhenTheyMoveToIt(t *testing.T) {
 	})
 }
 
-func TestReportsBeginWithTheFirstTenant(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m, _, _ := newManager("broker")
-		c := fake.NewCluster(1)
-		var reports atomic.Int64
-		m.deps.Image = c.Image
-		m.deps.Now = time.Now
-		m.deps.Allocator = func(context.Context, *controllerv1.ReportQuotasRequest) (*controllerv1.ReportQuotasResponse, error) {
-			reports.Add(1)
-			return nil, nil
-		}
-		go m.Run(t.Context())
-		pass(5 * time.Second)
-		if reports.Load() != 0 {
-			t.Errorf("got %d reports without a cluster-wide limit, want none", reports.Load())
-		}
-		c.Apply(tenantConfig("prefix", "_t4k3x9q-"))
-		pass(2 * sampleInterval)
-		if reports.Load() == 0 {
-			t.Error("got no report from a gateway without clients, want it to ask for the tenant's shares")
-		}
-	})
+func TestReportsBeginWithTheFirstClusterWideLimit(t *testing.T) {
+	quota := &metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user"}}, Key: "producer_byte_rate", Value: 1000}
+	for scope, first := range map[string]metarecord.Record{"broker": tenantConfig("prefix", "_t4k3x9q-"), "cluster": quota} {
+		synctest.Test(t, func(t *testing.T) {
+			m, _, _ := newManager(scope)
+			c := fake.NewCluster(1)
+			var reports atomic.Int64
+			m.deps.Image = c.Image
+			m.deps.Now = time.Now
+			m.deps.Allocator = func(context.Context, *controllerv1.ReportQuotasRequest) (*controllerv1.ReportQuotasResponse, error) {
+				reports.Add(1)
+				return nil, nil
+			}
+			go m.Run(t.Context())
+			pass(5 * time.Second)
+			if reports.Load() != 0 {
+				t.Errorf("scope %s: got %d reports without a cluster-wide limit, want none", scope, reports.Load())
+			}
+			c.Apply(first)
+			pass(2 * sampleInterval)
+			if reports.Load() == 0 {
+				t.Errorf("scope %s: got no report from a gateway without clients, want it to ask for the shares", scope)
+			}
+		})
+	}
 }
