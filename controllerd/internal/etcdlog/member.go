@@ -40,6 +40,9 @@ const (
 	// ticksPerElection is the least that etcd allows. Each tick is a heartbeat to every member, which is most of an idle quorum's work, so
 	// this is the least traffic for a given failover time. By default, voters elect a new leader after 5 to 9 ticks of 100 ms.
 	ticksPerElection = 5
+	// commitInterval is how often etcd brings its database file up to date, for which it also wakes while idle. Nothing waits for that:
+	// writes are durable in the write-ahead log, and reads see them at once.
+	commitInterval = time.Second
 
 	// These bound the size at which etcd rejects writes. Snapshots keep the log far smaller.
 	minQuotaBytes, maxQuotaBytes = 1 << 30, 8 << 30
@@ -273,6 +276,7 @@ func embedConfig(c Config, logger *zap.Logger) (*embed.Config, error) {
 	}
 	e.ElectionMs = uint(election.Milliseconds())
 	e.TickMs = max(e.ElectionMs/ticksPerElection, 1)
+	e.BackendBatchInterval = commitInterval
 	e.SnapshotCatchUpEntries = catchUpEntries
 	e.SnapshotCount = snapshotCount
 	e.MaxWalFiles = maxWALFiles
