@@ -29,7 +29,7 @@ type appendLane struct {
 	ctx      context.Context
 	rpc      storagev1.StorageClient
 	appender *appender
-	// wake buffers one signal that the queue is not empty.
+	// wake buffers one signal that the queue is not empty, or that a stream is wanted.
 	wake  chan struct{}
 	ended chan struct{}
 
@@ -38,6 +38,8 @@ type appendLane struct {
 	bytes int
 	// stream is the one in use, nil when there is none.
 	stream *appendStream
+	// wantsStream asks for a stream although nothing is queued.
+	wantsStream bool
 }
 
 // appendStream is one Append stream and its in-flight appends.
@@ -74,6 +76,12 @@ func (l *appendLane) enqueue(p *part) {
 	if len(l.queue) == 1 {
 		lifecycle.Wake(l.wake)
 	}
+}
+
+// connect opens a stream ahead of the first append. It is called with the appender's mutex held.
+func (l *appendLane) connect() {
+	l.wantsStream = true
+	lifecycle.Wake(l.wake)
 }
 
 // run sends until the client is closed.
@@ -128,11 +136,12 @@ func (s *appendStream) send(frame *appendFrame) {
 	}
 }
 
-// open returns the stream in use, or a new one if there is something to send. It returns nil if nothing can be sent.
+// open returns the stream in use, or a new one if one is wanted or there is something to send. It returns nil if nothing can be sent.
 func (l *appendLane) open() (*appendStream, error) {
 	l.appender.mu.Lock()
 	stream := l.stream
-	idle := len(l.queue) == 0 || l.stream != nil && l.stream.lacksCredit()
+	idle := len(l.queue) == 0 && !l.wantsStream || l.stream != nil && l.stream.lacksCredit()
+	l.wantsStream = false
 	l.appender.mu.Unlock()
 	if idle {
 		return nil, nil

@@ -1,6 +1,7 @@
 package storagerpc
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,6 +16,10 @@ import (
 // Appends on different lanes can overtake each other, but those of one partition must arrive in order. So a partition is pinned to its
 // lane while it has unanswered appends there. To move it to another lane, its new appends are held back until all earlier ones are
 // answered.
+//
+// To a far node, a move costs a long round trip, and a new connection several. So small appends go on using the lane that they have
+// while the other one connects, and a partition begins a move only right after an answer. A producer's requests travel in flights, so
+// the other answers of that flight are then about to arrive.
 
 const (
 	// returnAfter is how long a partition's appends must have been small before it leaves a bulk lane. A producer of mixed sizes would
@@ -23,6 +28,8 @@ const (
 	// stalledAfter is how long a partition may go without an answer before it ceases to move. It probably waits for a follower then, and
 	// the node can take its records, which would otherwise stay in the sender's memory.
 	stalledAfter = time.Second
+	// farRoundTrip is the least time to an answer, with no queue before it, at which a node counts as far.
+	farRoundTrip = 20 * time.Millisecond
 )
 
 // pin ties a partition to a lane while it has unanswered appends there. Invariant: all of the partition's queued and in-flight
@@ -35,6 +42,8 @@ type pin struct {
 	held []*part
 	// bulkAt is when an append last belonged on a bulk lane, and heardAt when the pin began or last had an answer.
 	bulkAt, heardAt time.Time
+	// justAnswered means that the partition has sent nothing since its last answer.
+	justAnswered bool
 }
 
 // route pins each partition of an append, and returns its lane, or nil if it must be held. The list is valid until the next call.
@@ -95,6 +104,11 @@ func (a *appender) follow(p *pin, wanted *appendLane, small bool, now time.Time)
 	if wanted != shared {
 		p.bulkAt = now
 	}
+	far := a.roundTrip >= farRoundTrip
+	if far && small && wanted != shared && wanted.stream == nil {
+		wanted.connect()
+		wanted = cmp.Or(p.lane, shared)
+	}
 	switch {
 	case p.lane == nil: // The partition has no unanswered appends, so any lane keeps its order.
 		p.lane = wanted
@@ -106,6 +120,7 @@ func (a *appender) follow(p *pin, wanted *appendLane, small bool, now time.Time)
 	case !small && p.lane == shared: // A large append must not delay the small ones of others, even if its partition has stalled.
 		p.next = wanted
 	case wanted == shared && now.Sub(p.bulkAt) < returnAfter, p.stalled(now): // The partition stays where it is.
+	case far && !p.justAnswered: // The move would take a whole round trip.
 	default:
 		p.next = wanted
 	}
@@ -113,6 +128,7 @@ func (a *appender) follow(p *pin, wanted *appendLane, small bool, now time.Time)
 		return nil
 	}
 	p.unanswered++
+	p.justAnswered = false
 	return p.lane
 }
 
@@ -122,6 +138,7 @@ func (p *pin) stalled(now time.Time) bool { return now.Sub(p.heardAt) >= stalled
 func (p *pin) release(lane *appendLane) {
 	p.lane = lane
 	p.unanswered += len(p.held)
+	p.justAnswered = false
 	for _, h := range p.held {
 		lane.enqueue(h)
 	}
@@ -133,6 +150,7 @@ func (p *pin) release(lane *appendLane) {
 func (a *appender) unpin(key kafka.TopicIDPartition, now time.Time) {
 	p := a.pins[key]
 	p.heardAt = now
+	p.justAnswered = true
 	p.unanswered--
 	switch {
 	case p.unanswered > 0:

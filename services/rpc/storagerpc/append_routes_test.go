@@ -149,6 +149,53 @@ func TestAStalledPartitionGivesUpItsMove(t *testing.T) {
 	})
 }
 
+// beFar lets a lone append take a long round trip.
+func (r *routing) beFar() {
+	r.write(kib, 0)
+	time.Sleep(200 * time.Millisecond)
+	r.answer(0)
+}
+
+func TestAppendsToAFarNodeDoNotWaitForAConnection(t *testing.T) {
+	withRouting(t, func(r *routing) {
+		r.beFar()
+		for p := range int32(8) {
+			r.write(64*kib, p)
+		}
+		r.wantQueued("without bulk connections", 512, 0, 0, 0, 0)
+		for i, lane := range r.lanes[1:] {
+			if !lane.wantsStream {
+				t.Errorf("bulk lane %d does not connect, want all of them to", i+1)
+			}
+			lane.stream = &appendStream{}
+		}
+		for p := range int32(4) {
+			r.write(64*kib, 8+p)
+		}
+		r.wantQueued("with them", 512, 64, 64, 64, 64)
+	})
+}
+
+func TestAPartitionOfAFarNodeMovesBetweenTwoFlights(t *testing.T) {
+	withRouting(t, func(r *routing) {
+		r.lanes[1].stream = &appendStream{}
+		r.beFar()
+		for range 6 {
+			r.write(64*kib, 0)
+		}
+		r.wantQueued("in the first flight", 384, 0, 0, 0, 0)
+		shared := r.lanes[0]
+		first := shared.queue[0]
+		shared.queue = shared.queue[1:]
+		time.Sleep(200 * time.Millisecond)
+		r.finish(shared, first, failed(first.req, errcode.None, false), time.Now())
+		r.write(64*kib, 0)
+		r.wantQueued("after its first answer", 320, 0, 0, 0, 0)
+		r.answer(0)
+		r.wantQueued("after its last answer", 0, 64, 0, 0, 0)
+	})
+}
+
 func TestNothingOvertakesAFailedAppend(t *testing.T) {
 	withRouting(t, func(r *routing) {
 		r.write(kib, 0)

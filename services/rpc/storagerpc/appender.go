@@ -33,6 +33,10 @@ type appender struct {
 	homes *flows.Homes
 	// bytes is the size of all unanswered appends, and smallBytes that of the small ones, on whatever lane.
 	bytes, smallBytes int
+	// roundTrip is how long the first answer took after the last idle moment, so it includes no queue. busySince is the end of that
+	// moment, and zero once the answer has come.
+	roundTrip time.Duration
+	busySince time.Time
 	// routes is the buffer of route.
 	routes []*appendLane
 }
@@ -85,6 +89,9 @@ func (a *appender) submit(req *storage.AppendRequest, done func(*storage.AppendR
 		return
 	}
 	whole := &part{req: req, bytes: bytes, deadline: deadline, small: bytes <= bulkBytes, done: done}
+	if a.bytes == 0 {
+		a.busySince = now
+	}
 	routes := a.route(whole, now)
 	a.count(whole, 1)
 	if lane := a.commonLane(routes); lane != nil && bytes <= maxWholeBytes {
@@ -164,6 +171,10 @@ func (s *splitAppend) part(whole *part, indexes []int) *part {
 
 // finish marks a part of a lane as answered, unpins its partitions, and returns the result for its sender, if it is complete.
 func (a *appender) finish(lane *appendLane, p *part, result *storage.AppendResult, now time.Time) (answer, bool) {
+	if !a.busySince.IsZero() {
+		a.roundTrip = now.Sub(a.busySince)
+		a.busySince = time.Time{}
+	}
 	lane.bytes -= p.bytes
 	for i := range p.req.Partitions {
 		a.unpin(keyOf(&p.req.Partitions[i]), now)
