@@ -172,3 +172,30 @@ func TestSessionsFollowTheLoad(t *testing.T) {
 		}
 	}
 }
+
+func TestSessionsWithABacklogShareTheWholeLimit(t *testing.T) {
+	const total = 1024 * kib
+	p := poller{NewSessions(Rule{Connections: 4}), time.Now()}
+	p.run(2*time.Second, 128*kib, 0, 10*time.Millisecond)
+	for _, c := range []struct{ lastKiB, wantKiB []int }{
+		{[]int{10, 10, 10, 10}, []int{256, 256, 256, 256}},
+		{[]int{250, 250, 250, 250}, []int{256, 256, 256, 256}},
+		{[]int{250, 0, 500, 10}, []int{512, 256, 512, 256}},
+		{[]int{0, 0, 500, 0}, []int{256, 256, 1024, 256}},
+	} {
+		for session, size := range c.lastKiB {
+			records := storage.Records{Buffers: storage.Buffers{make(mem.SliceBuffer, size*kib)}}
+			p.Note(session, &storage.FetchResult{Partitions: []storage.FetchPartitionResult{{Records: records}}}, p.now, p.now)
+		}
+		var got []int
+		for session := range c.lastKiB {
+			got = append(got, p.Share(session, total, true)/kib)
+			if share := p.Share(session, total, false); share != total/4 {
+				t.Errorf("after answers of %v KiB: session %d gets %d bytes while it keeps up, want a quarter", c.lastKiB, session, share)
+			}
+		}
+		if !slices.Equal(got, c.wantKiB) {
+			t.Errorf("after answers of %v KiB: got the shares %v, want %v", c.lastKiB, got, c.wantKiB)
+		}
+	}
+}

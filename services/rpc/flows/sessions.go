@@ -25,12 +25,14 @@ type Sessions struct {
 	answers int
 	// due has the sessions that have yet to compare their partitions with the homes.
 	due []bool
+	// lastBytes has the size of each session's last answer.
+	lastBytes []int
 }
 
 // NewSessions creates the sessions of a rule's flows. All partitions begin in the first.
 func NewSessions(rule Rule) *Sessions {
 	count := rule.Count()
-	return &Sessions{meter: Meter{Rule: rule}, homes: NewHomes(count), due: make([]bool, count)}
+	return &Sessions{meter: Meter{Rule: rule}, homes: NewHomes(count), due: make([]bool, count), lastBytes: make([]int, count)}
 }
 
 // Of returns the session in which a partition belongs.
@@ -40,11 +42,24 @@ func (s *Sessions) Of(key kafka.TopicIDPartition) int {
 	return s.homes.Of(key)
 }
 
-// Busy returns how many sessions bring records; at least one.
-func (s *Sessions) Busy() int {
+// Share returns a session's part of the bytes that all of them may ask for in one round trip. The sessions that bring records get equal
+// parts. While they catch up, those that have nearly filled theirs divide the whole among themselves, or the last one would copy its
+// backlog at a fraction of the rate of an undivided session. A session that keeps up gets no more, because producers wait for its answers.
+func (s *Sessions) Share(session, totalBytes int, catchingUp bool) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(s.homes.inUse(), 1)
+	equal := totalBytes / max(s.homes.inUse(), 1)
+	nearlyAll := equal - equal/4
+	if !catchingUp || s.lastBytes[session] < nearlyAll {
+		return equal
+	}
+	filled := 0
+	for _, bytes := range s.lastBytes {
+		if bytes >= nearlyAll {
+			filled++
+		}
+	}
+	return max(totalBytes/filled, equal)
 }
 
 // Note adds the result of a session's poll. It reports whether the session must now hand over the partitions that belong in another.
@@ -53,6 +68,7 @@ func (s *Sessions) Note(session int, res *storage.FetchResult, sentAt, now time.
 	spreads := s.meter.Spreads()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.lastBytes[session] = Bytes(res)
 	if spreads {
 		s.count(res, now)
 	}

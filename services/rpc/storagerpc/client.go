@@ -179,6 +179,11 @@ func (c *Client) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage
 	bytes := min(int(req.MaxBytes), chunkBytes)
 	lane := c.bulkLoads.BeginBulk(bytes)
 	defer c.bulkLoads.End(lane, bytes)
+	// Connecting takes several round trips. A session fetches again and again, so it can use the first bulk connection until then.
+	if first := c.fetches[1]; req.Session != nil && c.fetches[lane].current() == nil && first.current() != nil {
+		c.fetches[lane].connect()
+		return first.fetch(ctx, req)
+	}
 	return c.fetches[lane].fetch(ctx, req)
 }
 

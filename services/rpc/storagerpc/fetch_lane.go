@@ -207,6 +207,11 @@ func (l *fetchLane) open() (*fetchStream, error) {
 	return s, nil
 }
 
+// connect opens a stream ahead of the first fetch.
+func (l *fetchLane) connect() {
+	go func() { _, _ = l.open() }() // After a failure, the next fetch tries again.
+}
+
 func (l *fetchLane) current() *fetchStream {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -199,6 +199,31 @@ func TestANewRecordPassesABacklog(t *testing.T) {
 	res.Release()
 }
 
+func TestASessionDoesNotWaitForAFurtherConnection(t *testing.T) {
+	f := serveWith(t, "127.0.0.1:0", fullNode(), transport.Options{}, mib)
+	fetch := func(session *storage.FetchSession) {
+		req := fullFetch(1, mib, 100)
+		req.Session = session
+		res, err := f.client.Fetch(wait.Context(t), req)
+		if err != nil {
+			t.Errorf("got the error %v, want the records", err)
+		}
+		res.Release()
+	}
+	fetch(nil)
+	f.client.bulkLoads.BeginBulk(mib)
+	second := f.client.fetches[2]
+	second.opening.Lock() // The second bulk connection takes until the fetch has been answered.
+	fetch(&storage.FetchSession{ID: 1})
+	second.opening.Unlock()
+	wait.Until(t, "the second bulk connection", func() error {
+		if second.current() == nil {
+			return errors.New("it has no stream")
+		}
+		return nil
+	})
+}
+
 func TestAppendStreamsShareOneBound(t *testing.T) {
 	const bound, size, count = 4 * mib, 512 << 10, 40
 	node := newHeldNode()

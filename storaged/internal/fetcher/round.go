@@ -45,6 +45,7 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	r := round{worker: w, writes: newWrites()}
 	parts := w.match(res)
 	w.behind = isBacklog(res)
+	w.catchingUp = isCatchingUp(res, parts)
 	backlogged := w.backlogsIn(res, parts)
 	defer w.set.regroupTenants(w.workerID, backlogged, began)
 	for i, p := range parts {

@@ -27,7 +27,18 @@ func (s *Set) workerOfLocked(id workerID, k kafka.TopicIDPartition) *worker {
 // responseMaxBytes divides replica.fetch.response.max.bytes among the workers, so that together they need about the memory of one.
 func (w *worker) responseMaxBytes() int {
 	c := w.config
-	return max(c.ResponseMaxBytes/w.sessions.Busy(), min(c.PartitionMaxBytes, c.ResponseMaxBytes))
+	return max(w.sessions.Share(w.flow, c.ResponseMaxBytes, w.catchingUp), min(c.PartitionMaxBytes, c.ResponseMaxBytes))
+}
+
+// isCatchingUp reports whether a response has records below a high watermark, which an in-sync replica has already. parts has the
+// partition of each entry, or nil.
+func isCatchingUp(res *storage.FetchResult, parts []*part) bool {
+	for i, p := range parts {
+		if p != nil && p.position.FetchOffset < res.Partitions[i].HighWatermark {
+			return true
+		}
+	}
+	return false
 }
 
 // measure notes a response, and reports whether handOver must follow its round.

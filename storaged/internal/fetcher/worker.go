@@ -51,6 +51,8 @@ type worker struct {
 	failures int
 	// behind means that the last response was a backlog. Such fetches use other connections than the rest. It is owned by run.
 	behind bool
+	// catchingUp means that the last response was for a replica that is not in sync. It is owned by run.
+	catchingUp bool
 	// lastFailure is set while whole fetches fail.
 	lastFailure atomic.Pointer[string]
 	parking     parking
@@ -136,6 +138,9 @@ func (w *worker) wake() {
 
 // run fetches until no replicas remain or the set is closed.
 func (w *worker) run() {
+	// The holder of the set's mutex may be adding further replicas. A fetch that left without them would cost them a round trip.
+	w.set.mu.Lock()
+	w.set.mu.Unlock() //nolint:staticcheck // Only the wait is needed.
 	for {
 		ctx, cancel := context.WithCancel(w.set.ctx)
 		req, wait, ok := w.build(cancel)
