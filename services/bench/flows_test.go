@@ -58,6 +58,9 @@ func BenchmarkFlows(b *testing.B) {
 		rows := inTurns(b, clusters, l, options{warmUp: time.Second, measureTime: 1500 * time.Millisecond})
 		lines = append(lines, comparison(l.name+", p99 in ms", rows, l.name, smallStep, p99))
 	}
+	// These come last, because they restart processes.
+	far := slices.DeleteFunc(farWorks(), func(w farWork) bool { return !chosen.MatchString(w.name) })
+	lines = append(lines, compareFarWorks(b, clusters, far)...)
 	fmt.Printf("\nnew is %s, old is %s\n", testkit.Binary(b), *oldBinary)
 	printLines(os.Stdout, lines)
 }
