@@ -3,11 +3,14 @@ package etcdlog
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -86,6 +89,20 @@ func TestALeavingLeaderPassesOverASilentVoter(t *testing.T) {
 	defer cancel()
 	removing.Go(func() { _ = leader.RemoveVoter(ctx, all[own].who.ID, all[own].who.DirectoryID) }) // It would leave no quorum.
 	awaitLeader(t, others[1], true)
+}
+
+func TestAFailedJoinNamesTheVoterThatDoesNotAnswer(t *testing.T) {
+	members, _ := startThree(t)
+	at := leaderOf(t, members)
+	silent := members[(at+1)%len(members)]
+	name := silent.etcd.Config().Name
+	closeMember(t, silent)
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond) // etcd would refuse for ever.
+	defer cancel()
+	err := members[at].AddVoter(ctx, metalog.NewVoter{ID: 9, Address: "127.0.0.1:1"})
+	if got := fmt.Sprint(err); !strings.Contains(got, "voter "+name+" at ") || strings.Count(got, "does not answer") != 1 {
+		t.Errorf("got %v, want an error that names only %s", err, name)
+	}
 }
 
 func TestExternalHandOver(t *testing.T) {

@@ -114,6 +114,8 @@ type Member struct {
 	etcd *embed.Etcd
 	// peers serves the other members; nil if portless.
 	peers *http.Server
+	// certificate is nil without TLS.
+	certificate *mtls.Identity
 	// crashed is closed by a fatal error inside etcd, after which it cannot shut down cleanly.
 	crashed   chan struct{}
 	crashOnce sync.Once
@@ -162,11 +164,12 @@ func setWALSegmentBytes(n int64) {
 func Start(c Config) (*Member, error) {
 	setWALSegmentBytes(c.WALSegmentBytes)
 	m := &Member{
-		logger:     c.Logger,
-		portless:   len(c.Voters) == 0 && c.JoinAddress == "",
-		leadership: make(chan bool, 1),
-		failed:     make(chan error, 1),
-		crashed:    make(chan struct{}),
+		logger:      c.Logger,
+		certificate: c.Identity,
+		portless:    len(c.Voters) == 0 && c.JoinAddress == "",
+		leadership:  make(chan bool, 1),
+		failed:      make(chan error, 1),
+		crashed:     make(chan struct{}),
 	}
 	config, err := embedConfig(c, newZapLogger(c.Logger, &m.closing, m.crash).WithOptions(zap.Hooks(m.noteRemoval)))
 	if err != nil {
@@ -212,7 +215,7 @@ func Start(c Config) (*Member, error) {
 	m.watchers.Go(func() { m.confirm(running) })
 	m.watchers.Go(func() { m.watchSize(running) })
 	m.watchers.Go(m.watchEnd)
-	m.watchers.Go(func() { m.watchVoters(running, c.Identity) })
+	m.watchers.Go(func() { m.watchVoters(running) })
 	if c.ReserveBytes > 0 {
 		m.watchers.Go(func() { m.watchDisk(running, c) })
 	}

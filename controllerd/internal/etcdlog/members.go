@@ -163,7 +163,7 @@ func (m *Member) AddVoter(ctx context.Context, v metalog.NewVoter) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("admit controller %d: %w", v.ID, err)
+		return errors.Join(fmt.Errorf("admit controller %d: %w", v.ID, err), m.silentVoters(context.WithoutCancel(ctx)))
 	}
 	id := added.Member.ID
 	err = m.putIdentity(ctx, id, identity{v.ID, v.DirectoryID})
@@ -179,7 +179,8 @@ func (m *Member) AddVoter(ctx context.Context, v metalog.NewVoter) error {
 	}
 	withdraw, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
-	return errors.Join(fmt.Errorf("controller %d did not become a voter: %w", v.ID, err), m.removeMember(withdraw, id))
+	err = fmt.Errorf("controller %d did not become a voter; check that it and the voters reach each other, the new one at %s: %w", v.ID, v.Address, err)
+	return errors.Join(err, m.removeMember(withdraw, id))
 }
 
 // persist retries a membership change after transient errors.

@@ -84,21 +84,26 @@ func (m *Member) Missing() error {
 }
 
 // watchVoters keeps Missing up to date.
-func (m *Member) watchVoters(ctx context.Context, id *mtls.Identity) {
+func (m *Member) watchVoters(ctx context.Context) {
 	for lifecycle.Tick(ctx, probeTimeout) == nil {
 		if m.InContact() {
 			m.missing.Store(nil)
 			continue
 		}
-		var errs []error
-		for _, v := range m.etcd.Server.Cluster().Members() {
-			if v.ID == m.etcd.Server.MemberID() || v.IsLearner || len(v.PeerURLs) == 0 {
-				continue
-			}
-			if _, err := askMembers(ctx, v.PeerURLs[0], id); err != nil {
-				errs = append(errs, fmt.Errorf("voter %s at %s does not answer: %w", v.Name, v.PeerURLs[0], err))
-			}
-		}
-		m.missing.Store(new(errors.Join(errs...)))
+		m.missing.Store(new(m.silentVoters(ctx)))
 	}
+}
+
+// silentVoters names the other voters whose quorum ports do not answer this member now.
+func (m *Member) silentVoters(ctx context.Context) error {
+	var errs []error
+	for _, v := range m.etcd.Server.Cluster().Members() {
+		if v.ID == m.etcd.Server.MemberID() || v.IsLearner || len(v.PeerURLs) == 0 {
+			continue
+		}
+		if _, err := askMembers(ctx, v.PeerURLs[0], m.certificate); err != nil {
+			errs = append(errs, fmt.Errorf("voter %s at %s does not answer: %w", v.Name, v.PeerURLs[0], err))
+		}
+	}
+	return errors.Join(errs...)
 }
