@@ -47,6 +47,8 @@ type run struct {
 	steps   *plan.Deployment
 	// silent are the machines that did not answer at the start.
 	silent []string
+	// clusterAnswered means that a gateway told the cluster's facts at the start.
+	clusterAnswered bool
 	// balancers has the file that each managed HAProxy has now, by its host.
 	balancers map[string]string
 
@@ -226,11 +228,28 @@ func (r *run) takeAll(ctx context.Context) error {
 	return nil
 }
 
-// undone says why the machines differ from the folder, or do not serve, although no step is left. The cluster may have been silent at the
-// start, so the dynamic configs are read again.
+// undone says why the machines differ from the folder, or do not serve, although no step is left.
 func (r *run) undone(ctx context.Context) error {
-	overrides, _ := r.cluster.overrides(ctx) // The notes say if the cluster does not answer.
-	return errors.Join(r.steps.Incomplete, r.lackingDirs(ctx), r.unserved(ctx), r.steps.RefuseOverridden(overrides), ctx.Err())
+	return errors.Join(r.steps.Incomplete, r.lackingDirs(ctx), r.unserved(ctx), r.overridden(ctx), ctx.Err())
+}
+
+// fencingTime is longer than a storage node that hangs counts as live.
+const fencingTime = 15 * time.Second
+
+// overridden reads the dynamic configs again, because the cluster may not have told them at the start. If it was silent then, the notes say so.
+func (r *run) overridden(ctx context.Context) error {
+	var overrides []plan.Override
+	err := r.awaitWithin(ctx, fencingTime, func(ctx context.Context) (_ remaining, err error) {
+		overrides, err = r.cluster.overrides(ctx)
+		if err != nil && r.clusterAnswered {
+			return unknown(err), nil
+		}
+		return remaining{}, nil
+	})
+	if err != nil {
+		return fmt.Errorf("it is unknown whether dynamic configs override %s; run the command again, which names them: %w", plan.ClusterFile, err)
+	}
+	return r.steps.RefuseOverridden(overrides)
 }
 
 // undoneInPreview leaves out what the steps may mend.

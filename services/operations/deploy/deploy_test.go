@@ -115,6 +115,15 @@ func TestAProcessThatDoesNotBecomeReadyShowsItsLog(t *testing.T) {
 	})
 }
 
+func TestARunFailsIfTheClusterNoLongerTellsItsDynamicConfigs(t *testing.T) {
+	onFakeMachines(t, func(m *fakeMachines) {
+		err := (&run{Options: m.options, ssh: m, clusterAnswered: true}).deploy(m.Context())
+		if err == nil || !strings.Contains(err.Error(), "unknown whether dynamic configs override") {
+			t.Errorf("got %v, want a failure that names the dynamic configs", err)
+		}
+	})
+}
+
 func TestWhatCannotBeSeenIsNotDown(t *testing.T) {
 	onFakeMachines(t, func(m *fakeMachines) {
 		m.isBlind = true

@@ -67,6 +67,7 @@ func (r *run) observe(ctx context.Context) (*plan.Site, error) {
 		site.RefusesLogin = errors.Is(err, kerr.SaslAuthenticationFailed)
 		return site, nil
 	}
+	r.clusterAnswered = true
 	site.HostACLs, site.KnowsACLs = r.cluster.hostACLs(ctx)
 	site.Overrides, _ = r.cluster.overrides(ctx) // The end of the run asks again.
 	if len(r.Gone) > 0 {
