@@ -225,6 +225,39 @@ func TestMissingFirstSegmentDoesNotMoveTheLogStart(t *testing.T) {
 	r.wantFound("without its file")
 }
 
+func TestAMissingSegmentIsSuspectedAtEachStart(t *testing.T) {
+	r := newRotting(t)
+	r.edit(logSuffix, func([]byte) []byte { return nil })
+	for start := range 3 {
+		r.suspected = nil
+		r.reopen(start == 2)
+		r.Age()
+		if !slices.Equal(r.suspected, []int64{r.base}) {
+			t.Errorf("start %d: got the suspects %v, want %d", start, r.suspected, r.base)
+		}
+	}
+}
+
+func TestATruncationIntoAMissingSegmentKeepsItsStartMissing(t *testing.T) {
+	for _, kept := range []int64{0, 4} {
+		r := newRotting(t)
+		r.edit(logSuffix, func([]byte) []byte { return nil })
+		r.reopen(false)
+		end := r.base + kept
+		if err := r.TruncateTo(end); err != nil {
+			t.Fatal(err)
+		}
+		r.append(5, spec{records: 1, bytes: 3})
+		for _, crash := range []bool{false, true} {
+			r.reopen(crash)
+			v, err := r.Check(r.base, unpaced)
+			if err != nil || r.LogEndOffset() != end+1 || v.Intact() != (kept == 0) || kept > 0 && v.EndOffset != end {
+				t.Fatalf("cut at %d: got %+v, %v and the log end %d, want %d missing records and one more", end, v, err, r.LogEndOffset(), kept)
+			}
+		}
+	}
+}
+
 func TestCompactedSegmentThatIsCutAtABatchIsFound(t *testing.T) {
 	r := newRotting(t)
 	r.o.Config.CleanupCompact = true

@@ -62,6 +62,7 @@ func (l *Log) load(o *Options) error {
 	if err := l.markMissingStart(o.FirstSegment); err != nil {
 		return err
 	}
+	l.doubtPlaceholders()
 	if len(l.segments) == 0 && o.MayHaveLost {
 		if err := l.beginAsLost(); err != nil {
 			return err

@@ -24,7 +24,6 @@ func (l *Log) writePlaceholder(base, next int64) error {
 	if err := writeSynced(l.dir.fs, path, []byte(placeholder)); err != nil {
 		return err
 	}
-	l.doubted = append(l.doubted, base)
 	return l.dir.fs.Chtimes(path, following.ModTime())
 }
 
@@ -48,6 +47,36 @@ func (l *Log) markMissingStart(firstAtShutdown *int64) error {
 	s := newSegment(l.dir.path, start, first.created)
 	s.size = int64(len(placeholder))
 	l.segments = slices.Insert(l.segments, 0, s)
+	return l.dir.sync()
+}
+
+// doubtPlaceholders has the scrubber look at each, whichever start has written it.
+func (l *Log) doubtPlaceholders() {
+	for _, s := range l.segments {
+		if isPlaceholder(s.size) {
+			l.doubted = append(l.doubted, s.base)
+		}
+	}
+}
+
+// splitPlaceholder prepares a truncation to an offset within the i-th segment, which has no batch at which to cut. It puts an empty segment
+// at that offset. The placeholder goes on standing for the records before it: a log that only ended earlier would have the other replicas
+// drop them too, once it led.
+func (l *Log) splitPlaceholder(i int, offset int64) error {
+	l.lowerCheckpoints(offset, offset)
+	empty, err := l.createSegment(offset)
+	if err != nil {
+		return err
+	}
+	kept := i + 1
+	if l.segments[i].base == offset { // The empty segment has taken its files.
+		defer l.segments[i].release()
+		kept = i
+	}
+	l.mu.Lock()
+	l.cuts++
+	l.segments = slices.Concat(l.segments[:kept], []*segment{empty}, l.segments[i+1:])
+	l.mu.Unlock()
 	return l.dir.sync()
 }
 

@@ -58,6 +58,11 @@ func (l *Log) lowerCheckpoints(reused, changed int64) {
 }
 
 func (l *Log) truncate(offset int64) error {
+	if i := l.segmentAt(offset); isPlaceholder(l.segments[i].size) {
+		if err := l.splitPlaceholder(i, offset); err != nil {
+			return err
+		}
+	}
 	i := l.segmentAt(offset)
 	s := l.segments[i]
 	if err := l.loadIndexes(s); err != nil {

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka"
@@ -17,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/rpc/storagerpc"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/scrub"
@@ -434,6 +437,33 @@ func TestAGapInTheTierIsNoCopy(t *testing.T) {
 		pass(time.Minute)
 		if found := c.node(1).Replicas().Damage(); len(found) != 1 || !found[0].NoCopy {
 			t.Errorf("the node reports %+v, want no copy of the first record", found)
+		}
+	})
+}
+
+// silentTier answers no read.
+type silentTier struct{ *bucket }
+
+func (silentTier) Read(ctx context.Context, _ *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestASilentTierHidesNoOtherDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &rottingCluster{cluster: newTieredCluster(t, 1, map[string]string{"remote.log.storage.system.enable": "true"}, silentTier{&bucket{}}), t: t}
+		c.id = c.topic("a", 1, 1)
+		c.configure(metadata.ResourceTopic, "a", "remote.storage.enable", "true")
+		for range 3 {
+			c.write("lost")
+			c.roll(1)
+		}
+		c.write("kept")
+		c.loseOldestSegments(1, 0, "00000000000000000000.log", "00000000000000000002.log")
+		c.elect(c.id, 1, 1)
+		pass(5 * time.Second)
+		if found := c.node(1).Replicas().Damage(); len(found) != 2 {
+			t.Errorf("the node reports %+v, want both segments", found)
 		}
 	})
 }

@@ -122,7 +122,7 @@ func (s *Scrubber) nextCase() (key caseKey, next *damageCase, wait time.Duration
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, c := range s.cases {
-		if next == nil || cmp.Or(c.due.Compare(next.due), cmp.Compare(k.baseOffset, key.baseOffset)) < 0 {
+		if next == nil || cmp.Or(c.due.Compare(next.due), c.delay(k)-next.delay(key), cmp.Compare(k.baseOffset, key.baseOffset)) < 0 {
 			key = k
 			next = c
 		}
@@ -137,6 +137,18 @@ func (s *Scrubber) nextCase() (key caseKey, next *damageCase, wait time.Duration
 	return key, next, 0
 }
 
+// delay ranks the cases that are due together by how long they may hold the others up. A check needs only this disk, and until it is done
+// nobody knows of the damage. A repair may wait for other nodes, and longest for the remote tier.
+func (c *damageCase) delay(key caseKey) int {
+	switch {
+	case c.verdict == nil:
+		return 0
+	case !key.replica.Tiered():
+		return 1
+	}
+	return 2
+}
+
 func (s *Scrubber) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,38 +159,33 @@ func (s *Scrubber) inService(r *replica.Replica) bool {
 	return s.o.Hosts(r) && r.Log() != nil && !r.View().Failed
 }
 
-// attend checks a segment and tries to repair it. The case is closed only once a check has found the segment intact.
+// attend checks a segment, or tries to repair one that it has checked before. The case is closed only once a check has found the segment intact.
 func (s *Scrubber) attend(ctx context.Context, key caseKey, c *damageCase) {
 	r := key.replica
-	verdict := c.verdict
 	if !s.inService(r) || r.Log().LocalLogStartOffset() >= r.Log().LogEndOffset() {
 		s.update(func() { delete(s.cases, key) })
 		return
 	}
-	var err error
-	if verdict == nil {
-		verdict, err = r.Log().Check(key.baseOffset, func(int) error { return ctx.Err() })
-		isIntact := err == nil && verdict.Intact()
-		wasTruncatedAway := err != nil && key.baseOffset >= r.Log().LogEndOffset()
-		if isIntact || wasTruncatedAway {
-			_ = lifecycle.Sleep(ctx, retryBackoff.Base) // A reader that keeps raising a false alarm must not keep the disk busy.
-			s.update(func() { delete(s.cases, key) })
-			return
-		}
-		if err == nil && verdict.BaseOffset != key.baseOffset {
-			s.update(func() { delete(s.cases, key) }) // The cleaner or retention has changed the segments.
-			s.Suspect(r, verdict.BaseOffset)
-			return
-		}
-		if err == nil {
-			s.announce(r, verdict)
-			s.update(func() { c.verdict = verdict })
-		}
+	if c.verdict != nil {
+		s.conclude(ctx, r, c, s.repair(ctx, r, c.verdict))
+		return
 	}
-	if err == nil {
-		err = s.repair(ctx, r, verdict)
+	verdict, err := r.Log().Check(key.baseOffset, func(int) error { return ctx.Err() })
+	isIntact := err == nil && verdict.Intact()
+	wasTruncatedAway := err != nil && key.baseOffset >= r.Log().LogEndOffset()
+	switch {
+	case isIntact || wasTruncatedAway:
+		_ = lifecycle.Sleep(ctx, retryBackoff.Base) // A reader that keeps raising a false alarm must not keep the disk busy.
+		s.update(func() { delete(s.cases, key) })
+	case err != nil:
+		s.conclude(ctx, r, c, err)
+	case verdict.BaseOffset != key.baseOffset:
+		s.update(func() { delete(s.cases, key) }) // The cleaner or retention has changed the segments.
+		s.Suspect(r, verdict.BaseOffset)
+	default:
+		s.announce(r, verdict)
+		s.update(func() { c.verdict = verdict })
 	}
-	s.conclude(ctx, r, c, err)
 }
 
 func (s *Scrubber) announce(r *replica.Replica, v *log.Findings) {
