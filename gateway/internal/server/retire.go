@@ -29,8 +29,8 @@ func (c *conn) retire() { c.retireWithin(untilClosed) }
 // retireForAge drains an old connection while load has to move. Otherwise it waits for a whole age, so that the connections do not
 // all close together when a gateway joins.
 func (c *conn) retireForAge() {
-	if !c.s.spreading.closes(c.whose()) {
-		c.expireAfter(c.s.config.MaxAge)
+	if !c.mustMove() {
+		c.expireAfter(c.s.nextAge())
 		return
 	}
 	c.retireWithin(agePatience)

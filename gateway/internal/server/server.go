@@ -135,8 +135,7 @@ func (s *Server) remember(c *conn) bool {
 		return false
 	}
 	if s.config.MaxAge > 0 {
-		// Jitter, so that connections opened together do not close together.
-		c.expires = s.since() + s.config.MaxAge/100*time.Duration(90+rand.IntN(20))
+		c.expires = s.since() + s.nextAge()
 	}
 	s.conns[c] = struct{}{}
 	s.serving.Add(1)

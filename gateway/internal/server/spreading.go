@@ -2,11 +2,13 @@ package server
 
 import (
 	"maps"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/spread"
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/report"
 )
@@ -26,20 +28,28 @@ const countsPerAge = 10
 type spreading struct {
 	// isOn means that some gateway still waits for its share of the connections. Only a metric reads it.
 	isOn atomic.Bool
-	// closing is true for the kinds of client whose connections are closed when they reach their age. Each map is immutable.
-	closing atomic.Pointer[map[metadata.Client]bool]
+	// decisions are by kind of client. Each map is immutable.
+	decisions atomic.Pointer[map[metadata.Client]spread.Decision]
 }
 
-func (s *spreading) closes(client metadata.Client) bool {
-	closing := s.closing.Load()
-	return closing != nil && (*closing)[client]
+// mustMove reports whether a connection that has reached its age is to be closed.
+func (c *conn) mustMove() bool {
+	s := c.s
+	decisions := s.spreading.decisions.Load()
+	return decisions != nil && (*decisions)[c.whose()].Closes(s.deps.Now(), s.began.Add(c.opened), c.addressedNode())
+}
+
+// nextAge returns how long a connection lives until it is judged, or judged again. It differs, so that connections that were opened together
+// do not close together. It stays below connection.max.age.ms, so that all have moved within that time of a gateway's arrival.
+func (s *Server) nextAge() time.Duration {
+	return s.config.MaxAge / 100 * time.Duration(80+rand.IntN(15))
 }
 
 // successorsByClient has the successors for each kind of client. The inner map has the epoch of each one's registration, by gateway id.
 type successorsByClient map[metadata.Client]map[int32]int64
 
 // watchSpread runs until the server stops. It owns a spread.Machine for each kind of client, and updates them countsPerAge times within
-// connection.max.age.ms, and whenever the successors change.
+// connection.max.age.ms, and whenever the successors change. They also decide again when a process has declared where it runs.
 //
 // Each Machine knows only its own successors. So a new gateway that has just one tenant's listener disturbs no client of other listeners. A
 // new gateway that does not answer counts as empty, so connections also spread while no coordinator forwards the gateways' reports to each
@@ -51,40 +61,56 @@ func (s *Server) watchSpread() {
 	}
 	var counted successorsByClient
 	var due time.Duration
+	var decidedWith metadata.Reader
 	for lifecycle.Tick(s.ctx, s.checkInterval()) == nil {
 		successors := successorsByClient{}
 		for client := range machines {
 			successors[client] = s.successors(client)
 		}
-		if s.since() < due && maps.EqualFunc(successors, counted, maps.Equal) {
-			continue
+		isDue := s.since() >= due || !maps.EqualFunc(successors, counted, maps.Equal)
+		if isDue {
+			counted = successors
+			due = s.since() + s.config.MaxAge/countsPerAge
+			s.countConnections(machines, successors)
 		}
-		counted = successors
-		due = s.since() + s.config.MaxAge/countsPerAge
-		s.decideSpread(machines, successors)
+		if image := s.deps.Handlers.Image(); isDue || !clustersettings.Same(image, decidedWith) {
+			decidedWith = image
+			s.decideSpread(machines, image)
+		}
 	}
 }
 
-// decideSpread asks the other gateways for their numbers of connections, passes those to the machines, and publishes what the machines
-// decide.
-func (s *Server) decideSpread(machines map[metadata.Client]*spread.Machine, successors successorsByClient) {
+// countConnections asks the other gateways for their numbers of connections, and passes those to the machines.
+func (s *Server) countConnections(machines map[metadata.Client]*spread.Machine, successors successorsByClient) {
 	var answers map[int32]report.Gateway
 	if successors.exist() {
 		answers = s.deps.AskGateways(s.ctx)
 	}
 	own := s.connectionsByListener()
-	closing := map[metadata.Client]bool{}
-	isOn := false
 	for client, machine := range machines {
 		var peers []spread.Peer
 		for id, epoch := range successors[client] {
 			peers = append(peers, successors.peer(client, epoch, answers[id]))
 		}
 		machine.Observe(s.deps.Now(), successors.count(client, own), peers)
-		closing[client] = machine.Closes()
+	}
+}
+
+// decideSpread publishes what the machines decide.
+func (s *Server) decideSpread(machines map[metadata.Client]*spread.Machine, image metadata.Reader) {
+	beside := map[int32]int64{}
+	for node, id := range clustersettings.Read(image).GatewaysBeside() {
+		if g := image.Service(metadata.Gateway, id); g.Pool == s.deps.Handlers.Addresses.Pool() {
+			beside[node] = g.Epoch
+		}
+	}
+	decisions := map[metadata.Client]spread.Decision{}
+	isOn := false
+	for client, machine := range machines {
+		decisions[client] = machine.Decide(beside)
 		isOn = isOn || machine.IsSpreading()
 	}
-	s.spreading.closing.Store(&closing)
+	s.spreading.decisions.Store(&decisions)
 	s.spreading.isOn.Store(isOn)
 }
 

@@ -15,6 +15,9 @@ import (
 // fruitlessAges is how long a gateway is waited for while it gains nothing. Its load balancer may be slow to use it, or sticky.
 const fruitlessAges = 3
 
+// noticeTime is how long a load balancer may take to see that a gateway is ready. The generated HAProxy checks every 2 s.
+const noticeTime = 5 * time.Second
+
 // Peer is another gateway that takes clients.
 type Peer struct {
 	// Epoch is that of its registration, so a gateway that has restarted is a new one.
@@ -41,6 +44,8 @@ type peer struct {
 	reached int
 	// awaitedUntil is when spreading to it is given up. It is zero while nothing spreads to it.
 	awaitedUntil time.Time
+	// arrival is from when the load balancer has probably sent it clients, after it last lacked them. It may lie ahead.
+	arrival time.Time
 }
 
 func (p peer) isAwaited() bool { return !p.awaitedUntil.IsZero() }
@@ -50,14 +55,19 @@ type Machine struct {
 	// MaxAge is connection.max.age.ms.
 	MaxAge time.Duration
 
-	own   count
-	peers map[int64]peer
+	own count
+	// ownArrival is when this gateway last got its first clients.
+	ownArrival time.Time
+	peers      map[int64]peer
 }
 
 // Observe takes the current numbers of connections.
 func (m *Machine) Observe(now time.Time, own int, others []Peer) {
 	mostBefore := m.most().lasting
 	known := m.peers
+	if m.own.latest <= ofMonitor && own > ofMonitor {
+		m.ownArrival = now
+	}
 	m.own = m.own.next(own)
 	m.peers = make(map[int64]peer, len(others))
 	for _, other := range others {
@@ -70,18 +80,27 @@ func (m *Machine) Observe(now time.Time, own int, others []Peer) {
 
 	most := m.most().latest
 	deadline := now.Add(fruitlessAges * min(m.MaxAge, math.MaxInt64/fruitlessAges))
+	isMoving := m.isMoving(now)
 	for epoch, p := range m.peers {
 		_, wasKnown := known[epoch]
 		switch {
 		case !wasKnown:
 			// It has joined. If no clients are connected, the check below ends the wait at once.
 			p.awaitedUntil = deadline
+			p.arrival = now.Add(noticeTime)
 		case p.hasLostClients(most):
 			// The load balancer may have taken it for dead.
 			p.reached = p.latest
 			p.awaitedUntil = deadline
+			if !isMoving { // Otherwise it has given back the clients of a gateway that has returned.
+				p.arrival = now.Add(noticeTime)
+			}
 		case p.hasGained():
 			// Either spreading works, or the load balancer has begun to use a gateway that it had left out.
+			isLate := !p.isAwaited() || now.Sub(p.arrival) > m.MaxAge
+			if isLate && p.wasLeftOut(mostBefore) { // Whatever was closed for it so far, was closed in vain.
+				p.arrival = now
+			}
 			if p.isAwaited() || p.wasLeftOut(mostBefore) {
 				p.awaitedUntil = deadline
 			}
@@ -94,23 +113,21 @@ func (m *Machine) Observe(now time.Time, own int, others []Peer) {
 	}
 }
 
+// isMoving reports whether the numbers may still show the closes for an arrival. Those take one age, and are counted a little later.
+func (m *Machine) isMoving(now time.Time) bool {
+	isRecent := func(arrival time.Time) bool { return now.Sub(arrival)-m.MaxAge < m.MaxAge/4 }
+	for _, p := range m.peers {
+		if isRecent(p.arrival) {
+			return true
+		}
+	}
+	return isRecent(m.ownArrival)
+}
+
 // IsSpreading reports whether some gateway still waits for its share.
 func (m *Machine) IsSpreading() bool {
 	for _, p := range m.peers {
 		if p.isAwaited() {
-			return true
-		}
-	}
-	return false
-}
-
-// Closes reports whether this gateway closes the connections that reach their age.
-//
-// It compares itself with the gateways that wait, and not with the mean. Beside one new gateway, twenty are hardly above the mean,
-// and those of a quiet zone are below it.
-func (m *Machine) Closes() bool {
-	for _, p := range m.peers {
-		if p.isAwaited() && isClearlyMore(m.own.latest, p.latest) {
 			return true
 		}
 	}
@@ -132,11 +149,11 @@ func (p peer) hasLostClients(most int) bool {
 	return 2*p.latest < p.reached && isFew(p.latest, most) && !isFew(p.reached, most)
 }
 
-// wasLeftOut allows for a monitor that dials the gateway itself. One with more connections may only have a low weight.
-func (p peer) wasLeftOut(most int) bool {
-	const ofMonitor = 2
-	return p.reached <= ofMonitor && isFew(p.reached, most)
-}
+// ofMonitor is how many connections a gateway may have from a monitor that dials it past the load balancer.
+const ofMonitor = 2
+
+// wasLeftOut is false for a gateway with more connections than a monitor's, which may only have a low weight.
+func (p peer) wasLeftOut(most int) bool { return p.reached <= ofMonitor && isFew(p.reached, most) }
 
 // hasGained asks for a tenth more each time, so that numbers which only go up and down cannot prolong the spreading.
 func (p peer) hasGained() bool { return p.lasting > p.reached+p.reached/10 }

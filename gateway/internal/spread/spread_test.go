@@ -1,6 +1,7 @@
 package spread
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -22,6 +23,8 @@ type fleet struct {
 	// balancer returns the gateway for a connection that was at another.
 	balancer func(former int) int
 	silent   bool
+	// absent are the gateways that the others do not see.
+	absent map[int]bool
 }
 
 // startFleet starts gateways, which then get these numbers of connections.
@@ -66,7 +69,7 @@ func (f *fleet) observe() {
 	for own, m := range f.gateways {
 		var peers []Peer
 		for other, n := range counts {
-			if other != own {
+			if other != own && !f.absent[other] {
 				peers = append(peers, Peer{Epoch: int64(other), Connections: n, Silent: f.silent})
 			}
 		}
@@ -79,7 +82,7 @@ func (f *fleet) run(ages int) (closed int) {
 	for step := range ages * countsPerAge {
 		f.observe()
 		for i := step % countsPerAge; i < len(f.at); i += countsPerAge {
-			if f.gateways[f.at[i]].Closes() {
+			if f.gateways[f.at[i]].Decide(nil).Closes(f.now, f.now.Add(-age), 0) {
 				f.at[i] = f.balancer(f.at[i])
 				closed++
 			}
@@ -212,4 +215,78 @@ func TestAGatewayWithALowWeightMayGainClients(t *testing.T) {
 	f.connect(0, 7)
 	f.connect(1, 1)
 	f.expectCalm()
+}
+
+// nearConnection is one for a node's port, behind the generated HAProxy.
+type nearConnection struct {
+	node, gateway, closes int
+	opened                time.Time
+}
+
+// The gateways 0 to 2 are beside the nodes with those ids, and gateway 3 has none. The nodes have very different numbers of clients.
+func TestConnectionsReturnToTheGatewayBesideTheirNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		arriving int
+		// before and after return the gateway for the i-th connection, which is for a node.
+		before, after func(i, node int) int
+	}{
+		"a quiet one returns": {0, func(i, node int) int { return cmp.Or(node, 1+i%2) }, func(_, node int) int { return node }},
+		"a busy one returns":  {2, func(i, node int) int { return []int{0, 1, i % 2}[node] }, func(_, node int) int { return node }},
+		"one without a node is added": {3, func(_, node int) int { return node }, func(i, node int) int {
+			return []int{node, node, node, 3}[i%4]
+		}},
+	} {
+		f := &fleet{t: t, now: time.Unix(1, 0)}
+		beside := map[int32]int64{0: 0, 1: 1, 2: 2}
+		var conns []nearConnection
+		for node, count := range []int{40, 60, 300} {
+			for range count {
+				conns = append(conns, nearConnection{node: node, gateway: c.before(len(conns), node), opened: f.now.Add(age)})
+			}
+		}
+		for range max(3, c.arriving+1) {
+			f.join()
+		}
+		for step := range 8 * countsPerAge {
+			f.at = nil
+			for _, conn := range conns {
+				f.at = append(f.at, conn.gateway)
+			}
+			hasArrived := step >= 2*countsPerAge
+			f.absent = map[int]bool{c.arriving: !hasArrived}
+			f.observe()
+			for i := step % countsPerAge; i < len(conns) && hasArrived; i += countsPerAge {
+				if conn := &conns[i]; f.gateways[conn.gateway].Decide(beside).Closes(f.now, conn.opened, int32(conn.node)) {
+					*conn = nearConnection{conn.node, c.after(i/countsPerAge, conn.node), conn.closes + 1, f.now}
+				}
+			}
+			for i, conn := range conns {
+				isAstray := step >= 3*countsPerAge && conn.gateway != conn.node && conn.gateway != 3
+				if isAstray || conn.closes > 1 {
+					t.Fatalf("%s, step %d: connection %d is %+v, want it beside its node after one close at most", name, step, i, conn)
+				}
+			}
+		}
+		if got := f.counts()[c.arriving]; got < 40 {
+			t.Errorf("%s: got the connections %v, want at least 40 at gateway %d", name, f.counts(), c.arriving)
+		}
+	}
+}
+
+func TestAConnectionStaysUntilTheLoadBalancerHasNoticedTheReturn(t *testing.T) {
+	returned := time.Unix(1000, 0)
+	m := &Machine{MaxAge: age}
+	m.Observe(returned, 1, []Peer{{Epoch: 7, Connections: 1}})
+	d := m.Decide(map[int32]int64{1: 7, 2: 8})
+	for _, c := range []struct {
+		now, opened time.Duration
+		node        int32
+		want        bool
+	}{
+		{time.Second, -age, 1, false}, {noticeTime, -age, 1, true}, {age, time.Second, 1, true}, {age, noticeTime, 1, false}, {age, -age, 2, false},
+	} {
+		if got := d.Closes(returned.Add(c.now), returned.Add(c.opened), c.node); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
 }
