@@ -34,6 +34,8 @@ type Options struct {
 	LogLevel *slog.LevelVar
 	// Disk has a storage node's log directories; nil means the operating system's file system.
 	Disk vfs.FS
+
+	joint *joint
 }
 
 // Process is the services of one target, wired and in order. It is a lifecycle.Service. The context of Start bounds the start: a
@@ -142,6 +144,9 @@ func (p *Process) AdminAddress() string {
 	}
 	return p.parts.admin.Address()
 }
+
+// Target is what the process runs.
+func (p *Process) Target() Target { return p.parts.target }
 
 // GRPCAddress is where other services reach this process; empty where none does.
 func (p *Process) GRPCAddress() string { return p.parts.grpcAddress }

@@ -59,6 +59,7 @@ type parts struct {
 	logger    *slog.Logger
 	logLevel  *slog.LevelVar
 	disk      vfs.FS
+	joint     *joint
 	ready     func() error
 	// warnings report problems that leave the process ready. Components add to them while they are built.
 	warnings []func() error
@@ -120,6 +121,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 		logger:    o.Logger,
 		logLevel:  o.LogLevel,
 		disk:      o.Disk,
+		joint:     o.joint,
 		ready:     ready,
 		identity:  identity,
 		metrics:   metrics,
@@ -128,7 +130,11 @@ func newParts(o Options, ready func() error) (*parts, error) {
 		local:     transport.NewLocal(buffers),
 		options:   transport.Options{Buffers: buffers, Identity: identity, Authorize: authorize, MaxRequestBytes: configdef.SocketRequestMaxBytes.Of(node)},
 	}
-	p.fds = fdbudget.New(fdbudget.ProcessLimit(), o.Logger)
+	descriptors := fdbudget.ProcessLimit()
+	if o.joint != nil {
+		descriptors /= JoinedShares
+	}
+	p.fds = fdbudget.New(descriptors, o.Logger)
 	p.options.Descriptors = p.fds
 	p.options.WindowBytes = int32(configdef.GRPCWindowBytes.Of(node))
 	p.options.Self = &transport.Self{Role: mtls.Role(o.Target), ID: p.id, Cluster: p.clusterID, IsSibling: p.isOtherController}

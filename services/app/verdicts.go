@@ -2,6 +2,7 @@ package app
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -94,8 +95,17 @@ func rehearseStart(t Target, s *config.Settings, container bool) error {
 	if err := checkSettings(t, s); err != nil {
 		return err
 	}
-	_, err := assemble(Options{Target: t, Settings: s, Container: container, Logger: slog.New(slog.DiscardHandler)})
-	return err
+	if _, err := assemble(Options{Target: t, Settings: s, Container: container, Logger: slog.New(slog.DiscardHandler)}); err != nil {
+		return err
+	}
+	gateway, err := JoinedSettings(t, s)
+	if gateway == nil {
+		return err
+	}
+	if err := rehearseStart(Gateway, gateway, container); err != nil {
+		return fmt.Errorf("%s: %w", configdef.GatewayConfigFile, err)
+	}
+	return nil
 }
 
 // WithoutEffect says, by key, why a service would not act on some of its properties.

@@ -173,10 +173,14 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 		CrossZone: p.crossZone,
 		Image:     p.image,
 		Connect: func(id int32, address string) (storageclient.RemoteNode, error) {
-			return storagerpc.NewClient(address, storagerpc.ClientConfig{
+			client, err := storagerpc.NewClient(address, storagerpc.ClientConfig{
 				Dialer: p.dialer.To(mtls.Storage).Instance(id), Identity: p.identity, Descriptors: p.fds, Logger: p.logger,
 				Flows: rule,
 			})
+			if node := p.joint.nodeAt(id, address); node != nil && err == nil {
+				return storagerpc.Direct{Client: client, Node: node}, nil
+			}
+			return client, err
 		},
 	})
 	p.coordinators = coordinatorclient.New(instances.Config{Image: p.image, Await: p.follower.Await, Dialer: p.dialer.To(mtls.Coordinator)})
@@ -290,12 +294,14 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	if p.inOneProcess() {
 		return p.storage, nil
 	}
+	address := transport.JoinAddress(endpoint.Host, endpoint.Port)
+	p.joint.offer(addressedNode{p.storage.Node(), p.id, address})
 	served := servedStorage{Server: p.storage, identity: p.identity}
 	served.streams = storagerpc.Register(p.registrar(localStorage), p.storage.Node(), storagerpc.ServerConfig{
 		Buffers: p.buffers, AppendBytes: configdef.GRPCAppendMemoryBytes.Of(p.node), Logger: p.logger,
 	})
 	if configdef.FetchFilePassingEnable.Of(p.node) {
-		served.filesAddress = transport.JoinAddress(endpoint.Host, endpoint.Port)
+		served.filesAddress = address
 	}
 	return served, nil
 }

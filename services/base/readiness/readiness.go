@@ -25,6 +25,9 @@ const (
 	AwaitsStore Code = "awaits-store"
 )
 
+// Joined is the status that a storage node gives systemd if a gateway runs in its process. Unlike a page, it is there while either cannot start.
+const Joined = "The gateway runs in this process too."
+
 // header has the codes, separated by commas, or noCodes. That tells a process without any from one that does not know the header.
 const header, noCodes = "Chancery-Readiness", "none"
 

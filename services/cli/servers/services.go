@@ -6,6 +6,7 @@ package servers
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 
 	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/base/heaptuning"
+	"chancery.example/chancery.git/services/base/readiness"
 	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/cli/session"
 	"chancery.example/chancery.git/services/cluster/config"
@@ -136,55 +138,82 @@ func allCommand(version string) *cobra.Command {
 	return c
 }
 
-// run runs a target until the command's context ends, and prints one line when it is ready.
+// run runs a target until the command's context ends, and prints one line when it is ready. A joined gateway prints another.
 func run(c *cobra.Command, options app.Options, dir string) error {
-	target := options.Target
-	settings := options.Settings
-	node := settings.Node()
-	logger, level, err := telemetry.NewLogger(c.ErrOrStderr(), configdef.LogLevel.Of(node), configdef.LogFormat.Of(node))
+	joined, err := app.JoinedSettings(options.Target, options.Settings)
 	if err != nil {
 		return err
 	}
-	if target == app.Controllerd {
+	if err := addLogger(c, &options); err != nil {
+		return err
+	}
+	if options.Target == app.Controllerd {
 		if err := bypassProxyForQuorum(); err != nil {
 			return err
 		}
 	}
-	limitBytes := heaptuning.FollowMemoryLimit(c.Context(), logger)
-	heaptuning.KeepHeapFloor(limitBytes)
-	app.FitMemory(target, settings, limitBytes)
-	options.Logger = logger
-	options.LogLevel = level
 	options.PrivateTmp = os.Getenv(app.PrivateTmpVariable) != ""
-	return app.Run(c.Context(), options, func(p *app.Process) {
+	limitBytes := heaptuning.FollowMemoryLimit(c.Context(), options.Logger)
+	heaptuning.KeepHeapFloor(limitBytes)
+	ready := func(p *app.Process) { announce(c, options, p, dir) }
+	if joined == nil {
+		app.FitMemory(options.Target, options.Settings, limitBytes)
+		return app.Run(c.Context(), options, ready)
+	}
+	gateway := app.Options{Target: app.Gateway, Settings: joined, Version: options.Version}
+	if err := addLogger(c, &gateway); err != nil {
+		return err
+	}
+	for _, half := range []*app.Options{&options, &gateway} {
+		half.Logger = half.Logger.With("role", string(half.Target))
+		app.FitMemory(half.Target, half.Settings, limitBytes/app.JoinedShares)
+	}
+	notifySystemd("STATUS="+readiness.Joined, options.Logger)
+	return app.RunJoined(c.Context(), options, gateway, ready)
+}
+
+func addLogger(c *cobra.Command, o *app.Options) (err error) {
+	node := o.Settings.Node()
+	o.Logger, o.LogLevel, err = telemetry.NewLogger(c.ErrOrStderr(), configdef.LogLevel.Of(node), configdef.LogFormat.Of(node))
+	return err
+}
+
+func notifySystemd(state string, logger *slog.Logger) {
+	if _, err := daemon.SdNotify(false, state); err != nil {
+		logger.Warn("cannot tell systemd the state of the process", "state", state, "error", err)
+	}
+}
+
+// announce tells people, scripts and systemd that a process is ready. For systemd, a joined process is ready with the first of its halves,
+// because from then on clients may need it.
+func announce(c *cobra.Command, o app.Options, p *app.Process, dir string) {
+	if p.Target() == o.Target {
 		if err := serveHealth(c.Context(), os.Getenv(healthVariable), p.Ready); err != nil {
-			logger.Warn("'chancery health' will fail; set "+healthVariable+" to a path that this user can create", "error", err)
+			o.Logger.Warn("'chancery health' will fail; set "+healthVariable+" to a path that this user can create", "error", err)
 		}
-		// A closed standard output is no reason to end.
-		_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(target, p, dir))
-		// Scripts rely on standard output being that one line.
-		announce := func(what string, urls []string) {
-			for _, url := range urls {
-				if configdef.LogFormat.Of(node) == "json" {
-					logger.Info("the "+what+" is ready", "url", url)
-				} else {
-					_, _ = fmt.Fprintln(c.ErrOrStderr(), "The", what, "is at", url)
-				}
+	}
+	// A closed standard output is no reason to end.
+	_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(p, dir))
+	// Scripts rely on standard output being that one line.
+	show := func(what string, urls []string) {
+		for _, url := range urls {
+			if configdef.LogFormat.Of(o.Settings.Node()) == "json" {
+				o.Logger.Info("the "+what+" is ready", "url", url)
+			} else {
+				_, _ = fmt.Fprintln(c.ErrOrStderr(), "The", what, "is at", url)
 			}
 		}
-		announce("console", p.ConsoleURLs())
-		announce("schema registry", p.RegistryURLs())
-		if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
-			logger.Warn("cannot tell systemd that the process is ready", "error", err)
-		}
-	})
+	}
+	show("console", p.ConsoleURLs())
+	show("schema registry", p.RegistryURLs())
+	notifySystemd(daemon.SdNotifyReady, o.Logger)
 }
 
 // readyLine says where the process can be reached.
-func readyLine(target app.Target, p *app.Process, dir string) string {
+func readyLine(p *app.Process, dir string) string {
 	name := "chancery"
-	if target != app.All {
-		name += " " + string(target)
+	if p.Target() != app.All {
+		name += " " + string(p.Target())
 	}
 	var parts []string
 	if kafka := p.KafkaAddresses(); len(kafka) > 0 {

@@ -113,7 +113,7 @@ func CompareReleases(a, b string) int {
 }
 
 // newKeys are the keys of files that the last release refuses.
-const newKeys = ``
+const newKeys = `gateway.config.file`
 
 // LacksKey reports whether a process of some version is known to refuse a key that this release has.
 func LacksKey(version, key string) bool {

@@ -95,7 +95,7 @@ func (p Process) overrides() []rule {
 		{"admin.listeners", len(configdef.AdminListeners.Of(n)) > 1, "Only its first address is used. Remove the others."},
 		{"replica.selector.class", configdef.ReplicaSelectorClass.Of(n) != configdef.RackAwareSelector,
 			"Java plug-ins cannot be loaded. Only " + configdef.RackAwareSelector + " is built in."},
-		{"grpc.* advertised.grpc.listeners fetch.file.passing.enable controller.quorum.bootstrap.servers controller.quorum.listener",
+		{"grpc.* advertised.grpc.listeners fetch.file.passing.enable gateway.config.file controller.quorum.bootstrap.servers controller.quorum.listener",
 			p.Service == "all", "The services of 'chancery all' call each other within the process."},
 	}
 }

@@ -117,6 +117,7 @@ const (
 	FetchPurgatoryPurgeIntervalRequests                  BrokerKey[int]      = "fetch.purgatory.purge.interval.requests"
 	FollowerFetchLastTieredOffsetEnable                  BrokerKey[bool]     = "follower.fetch.last.tiered.offset.enable"
 	FollowerReplicationThrottledRate                     BrokerKey[int64]    = "follower.replication.throttled.rate"
+	GatewayConfigFile                                    BrokerKey[string]   = "gateway.config.file"
 	GroupConsumerAssignmentIntervalMs                    MillisKey           = "group.consumer.assignment.interval.ms"
 	GroupConsumerAssignorOffloadEnable                   BrokerKey[bool]     = "group.consumer.assignor.offload.enable"
 	GroupConsumerAssignors                               BrokerKey[[]string] = "group.consumer.assignors"

@@ -82,7 +82,7 @@ var scopeTable = []scopeRow{
 	ownTo(Controllerd, `controller.* metadata.* takeover.* recovery.restore.* scram.bootstrap.users.file delegation.token.expiry.check.interval.ms
 		leader.imbalance.check.interval.seconds unclean.leader.election.interval.ms`),
 	ownTo(Storaged, `log.* *log.dirs* replica.* *replication.* num.replica.fetchers num.recovery.* fetch.file.passing.enable
-		controlled.shutdown.enable metrics.per.replica.enable producer.id.expiration.check.interval.ms`),
+		gateway.config.file controlled.shutdown.enable metrics.per.replica.enable producer.id.expiration.check.interval.ms`),
 	ownTo(Gateway, `advertised.listeners.check.enable connection.max.age.ms console.* fetch.* *.incremental.fetch.* max.request.* node.* otlp.*
 		queued.max.request.bytes remote.fetch.* remote.list.* schema.registry.* shutdown.delay.ms telemetry.* trace.*`),
 	ownTo(Gateway, `broker.ports advertised.broker.ports broker.host.prefixes`),
