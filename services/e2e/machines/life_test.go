@@ -52,6 +52,7 @@ func TestAClustersLife(t *testing.T) {
 		{"the first start", l.startWithTheLastRelease, true},
 		{"an upgrade", l.upgrade, true},
 		{"mistakes", l.makeMistakes, true},
+		{"a joined machine", l.joinMachine, true},
 		{"a dead machine, at another address", l.replaceElsewhere, false},
 		{"a setting", l.changeSettings, false},
 		{"disks", l.changeDisks, false},
@@ -228,6 +229,21 @@ func (l *life) makeMistakes() {
 	l.Run(l.On("10.0.0.2", "cd /etc/chancery && touch *.properties && chown chancery certs/ca.pem"))
 }
 
+// joinedHost stays joined until the rollback.
+const joinedHost = "10.0.0.3"
+
+func (l *life) joinMachine() {
+	l.edit(`s#^  - host: ` + joinedHost + `#&\n    joined: true#`)
+	l.Want(l.job("Join a machine's gateway and storage node"), "Restart storaged and gateway on "+joinedHost)
+	l.wantGatewayUnit("disabled\ninactive")
+}
+
+func (l *life) wantGatewayUnit(states string) {
+	l.Helper()
+	const ask = "systemctl is-enabled chancery@gateway; systemctl is-active chancery@gateway; curl -fs localhost:9644/readyz"
+	l.Want(l.Run(l.On(joinedHost, ask)), "^"+states+"\nok")
+}
+
 // replaceElsewhere renews the certificates while the machine is only unreachable. In the end it comes back.
 func (l *life) replaceElsewhere() {
 	l.CutPower("10.0.0.2")
@@ -319,6 +335,11 @@ func (l *life) removeAndAddGateway() {
 	l.edit("0,/coordinatord, tiering/s//coordinatord, gateway, tiering/")
 	l.job("Add or remove a gateway")
 	l.Await("chancery gateways list", fmt.Sprintf(gateways, 3))
+	l.AddMachine("10.0.0.6")
+	l.edit(`/^settings:/i\  - {host: 10.0.0.6, zone: a, services: [gateway]}`)
+	l.job("Add a machine")
+	l.Await("chancery gateways list", fmt.Sprintf(gateways, 4))
+	l.Await(l.On("10.0.0.6", "ss -Htn state established '( sport >= :9300 and sport < :9350 )'"), ".") // It has its share of the brokers' ports.
 	// A gateway spares a connection until its first request, so HAProxy's former processes may keep some that are silent.
 	ofFormer := "ss -HtnpiO state established dst " + site.OperatorIP + ` | grep haproxy | grep -v "pid=$(pgrep -n haproxy),"`
 	l.Await(l.On(balancerHost, ofFormer), `^(.* lastrcv:\d{5,} .*\n)*$`)
@@ -361,7 +382,10 @@ func (l *life) switchProtocol() {
 
 func (l *life) rollBack() {
 	back := l.manual(upgradePage, "Roll back")[0]
+	l.Refused(back, joinedHost+" is joined", `!\[1/`)
+	l.edit("/joined: true/d")
 	l.Want(l.despiteKills(back), "The changelog has these steps")
+	l.wantGatewayUnit("enabled\nactive")
 	l.wantVersion(`1\.1\.\d+`)
 }
 

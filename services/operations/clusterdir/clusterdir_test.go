@@ -164,6 +164,9 @@ func TestRefusedChanges(t *testing.T) {
 		{"zone: b", "", "zone for all", nil},
 		{"zone: b", "rack: b", `"rack" does not belong here`, nil},
 		{"gateway, tiering]", "gatway]", "unknown service", nil},
+		{"$", "  gateway.config.file: /a", "write 'joined: true'", nil},
+		{"machines:\n", "machines:\n  - {host: m5, zone: a, services: [gateway], joined: true}\n", "m5.*takes both", nil},
+		{"host: m2", "host: m2\n    join: true", "did you mean joined", nil},
 		{"$", "  node.id: 7", "cannot be set", nil},
 		{"$", "  rsm.config.tls.ca.file: /etc/chancery/files/store.pem", "expected that file", nil},
 	} {
@@ -175,6 +178,14 @@ func TestRefusedChanges(t *testing.T) {
 			f.want(f.run(plan.Request{}), "Nothing differs")
 		}
 	}
+}
+
+func TestJoiningAndSeparatingByHand(t *testing.T) {
+	f := newFolder(t)
+	f.edit("host: m2", "host: m2\n    joined: true")
+	f.want(f.run(plan.Request{}), "m2 'systemctl disable --now chancery@gateway && systemctl restart chancery@storaged && until .*9641.*9644")
+	f.edit("    joined: true\n", "")
+	f.want(f.run(plan.Request{}), "m2 'systemctl restart chancery@storaged && systemctl restart chancery@gateway && .*systemctl enable chancery@gateway")
 }
 
 func TestMachinesWithIPv6(t *testing.T) {

@@ -23,6 +23,24 @@ func addDisk(m *machines) {
 	m.edit("host: m2", "host: m2\n    settings: {log.dirs: '/var/lib/chancery/data/storaged/, /mnt/b'}")
 }
 
+func join(m *machines) { m.edit("host: m2", "host: m2\n    joined: true") }
+
+// onceJoined makes a change after m2 has been joined.
+func onceJoined(change func(*machines)) func(*machines) {
+	return func(m *machines) {
+		join(m)
+		m.deploy(plan.Request{}, plan.Wishes{})
+		change(m)
+	}
+}
+
+// separateWith gives a joined m2 other services.
+func separateWith(services string) func(*machines) {
+	return onceJoined(func(m *machines) { m.edit(`    joined: true\n(.*\n.*)\[.*`, "${1}["+services+"]") })
+}
+
+const allOfM2 = "storaged, coordinatord, gateway, tiering"
+
 // jobs are those of the manual. The folder has controllers on m1, m3 and m4, and the other services on all four machines.
 var jobs = []struct {
 	name, version string
@@ -83,6 +101,36 @@ var jobs = []struct {
 		"Check|Back up|Install|Restart controllerd|Restart gateway on m4|Copy|Restart gateway on m1", 23,
 	},
 	{"a rollback", thisVersion, func(*machines) {}, plan.Wishes{Package: packageOf(lastVersion)}, "Check|Back up|Install|Restart", 19},
+	{"a machine is joined", thisVersion, join, plan.Wishes{}, "Copy the changed files to m2$|Restart storaged and gateway on m2", 1},
+	{
+		"a machine is joined, whose gateway has stopped", thisVersion, func(m *machines) {
+			join(m)
+			delete(m.site.Units, "m2/gateway.properties")
+		}, plan.Wishes{}, "Restart storaged and gateway on m2", 1,
+	},
+	{"an upgrade that joins", lastVersion, join, upgrade, "Install|Restart storaged on m2|Restart gateway on m2|Copy|Restart storaged and gateway on m2", 20},
+	{"a machine is separated", thisVersion, separateWith(allOfM2), plan.Wishes{}, "Restart storaged and gateway on m2", 1},
+	{"a rollback that separates", thisVersion, separateWith(allOfM2), plan.Wishes{Package: packageOf(lastVersion)}, "Restart storaged and gateway on m2", 18},
+	{
+		"a joined gateway leaves", thisVersion, separateWith("storaged, coordinatord, tiering"), plan.Wishes{},
+		"Reload|Restart storaged on m2|Stop gateway on m2", 1,
+	},
+	{
+		"a joined node leaves", thisVersion, separateWith("coordinatord, gateway, tiering"), plan.Wishes{},
+		"Drain storaged on m2|Stop storaged on m2|Start gateway on m2", 0,
+	},
+	{
+		"a joined machine less", thisVersion, onceJoined(func(m *machines) { m.edit(machineWithoutController+".*\n", "") }), plan.Wishes{},
+		"Reload|Drain storaged on m2|Stop storaged on m2|Stop gateway on m2", 0,
+	},
+	{
+		"a joined machine more", thisVersion, func(m *machines) { m.edit("machines:\n", strings.Replace(addMachine, "}", ", joined: yes}", 1)) }, upgrade,
+		"Start storaged and gateway on m5|Reload", 0,
+	},
+	{
+		"the PROXY protocol, with a joined machine", thisVersion, onceJoined(func(m *machines) { m.edit("$", "  proxy.protocol.sources: 10.0.0.9\n") }), plan.Wishes{},
+		"Restart storaged and gateway on m2, and change its line|Restart gateway on m4, and change its line", 4,
+	},
 }
 
 func TestJobsGoOnAfterEachStepNoRace(t *testing.T) {
@@ -147,6 +195,11 @@ func TestRefusedDeployments(t *testing.T) {
 		{"1.0.0 is too old to take over", func(*machines) {}, plan.Wishes{Package: packageOf("1.0.0")}, nil},
 		{"skip-releases", func(m *machines) { m.site.Binaries["m2"] = *packageOf("1.0.0") }, upgrade, nil},
 		{"sets cluster.name", func(m *machines) { m.edit("$", "  cluster.name: x\n") }, plan.Wishes{Package: packageOf(lastVersion)}, nil},
+		{"(?s)1.1.0 lacks.*m2 is joined", onceJoined(func(*machines) {}), plan.Wishes{Package: packageOf(lastVersion)}, nil},
+		{"too few replicas.*fragile:0", onceJoined(func(m *machines) {
+			m.site.Cluster.Partitions = []plan.Partition{{Name: "fragile:0", Replicas: []int32{2}, ISR: []int32{2}, MinISR: 2}}
+			m.edit("$", "  connection.max.age.ms: 5m\n")
+		}), plan.Wishes{}, &plan.Wishes{AcceptOutage: true}},
 		{"acme is closed", func(m *machines) { m.site.Cluster.Newer = []string{"acme is closed"} }, plan.Wishes{Package: packageOf(lastVersion)}, nil},
 		{"deletes data.*--shorten-retention", func(m *machines) {
 			m.edit("30d", "1d")
@@ -304,7 +357,7 @@ func TestWhatAStopCosts(t *testing.T) {
 				now.Health[p.File()] = plan.Ready
 			}
 		}
-		present, least := d.Cost(plan.Step{Kind: plan.Restart, Processes: peers[:1]}, now)
+		present, least := d.Cost(plan.Step{Kind: plan.Restart, Processes: peers[:1]}, peers[0], now)
 		m.want(present.Text, c.says)
 		if least.Size != 0 {
 			t.Errorf("%+v: got the lasting outage %q, want none", c, least.Text)

@@ -27,8 +27,12 @@ type machines struct {
 	clock   time.Time
 }
 
-// lacksKey pretends that cluster.name is new, because not every release adds a key.
-func lacksKey(version, key string) bool { return version == lastVersion && key == "cluster.name" }
+const joinKey = "gateway.config.file"
+
+// lacksKey pretends that cluster.name is new too, because not every release adds a key that the operator can set.
+func lacksKey(version, key string) bool {
+	return version == lastVersion && (key == "cluster.name" || key == joinKey)
+}
 
 func packageOf(version string) *plan.Binary { return &plan.Binary{Version: version, Sum: version} }
 
@@ -114,6 +118,7 @@ func (m *machines) take(steps []plan.Step, w plan.Wishes) string {
 			m.changeHost(s, host, w)
 		}
 		for _, p := range s.Processes {
+			m.stopGatewayIn(p, s)
 			m.changeProcess(s.Kind, p)
 		}
 		if s.Kind == plan.Copy {
@@ -186,8 +191,36 @@ func (m *machines) changeProcess(kind plan.Kind, p plan.Process) {
 	}
 }
 
+// stopGatewayIn ends the gateway in a node's process, if a step stops that. The step must know of it, or it lacks the gateway's guards.
+func (m *machines) stopGatewayIn(p plan.Process, s plan.Step) {
+	gateway := p.Host + "/gateway.properties"
+	stops := slices.Contains([]plan.Kind{plan.Restart, plan.Switch, plan.Remove}, s.Kind)
+	if p.Joined && (stops || s.Kind == plan.Start) && !slices.ContainsFunc(s.Processes, plan.Process.IsNode) {
+		m.Fatalf("%s restarts a node without its guards", s)
+	}
+	if !stops || !p.IsNode() || !m.site.Units[gateway].IsInNode {
+		return
+	}
+	if !slices.ContainsFunc(s.Stopped(), plan.Process.IsGateway) {
+		m.Fatalf("%s stops a gateway without its guards", s)
+	}
+	delete(m.site.Units, gateway)
+}
+
 func (m *machines) start(p plan.Process) {
-	m.site.Units[p.File()] = plan.Unit{Enabled: true, State: plan.Running, Health: plan.Ready, Since: m.clock, Version: m.site.Binaries[p.Host].Version}
+	if p.IsGateway() && p.Joined != m.site.Units[p.Host+"/storaged.properties"].RunsGateway {
+		m.Fatalf("%s is started in %s, but its node does not agree", p, p.Unit())
+	}
+	if p.Joined {
+		delete(m.site.Units, p.File())
+		m.site.NoteJoined(p.Host)
+		m.change(p.File(), func(u *plan.Unit) { u.Health = plan.Ready })
+		return
+	}
+	m.site.Units[p.File()] = plan.Unit{
+		Enabled: true, State: plan.Running, Health: plan.Ready, Since: m.clock, Version: m.site.Binaries[p.Host].Version,
+		RunsGateway: m.site.Settings[p.File()][joinKey] != "",
+	}
 	for _, dir := range p.Dirs {
 		m.setDir(p.Host, plan.Directory{Path: dir, IsWritable: true, IsUsed: true, ClusterID: "ours", NodeID: strconv.Itoa(p.ID)})
 	}

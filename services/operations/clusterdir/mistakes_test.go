@@ -282,7 +282,7 @@ func TestOnlyAListedOutageIsAccepted(t *testing.T) {
 			now.Health[p.File()] = plan.Ready
 		}
 		change(&now)
-		outage, _ := d.Cost(plan.Step{Kind: plan.Restart, Processes: d.Peers(service)[:1]}, now)
+		outage, _ := d.Cost(plan.Step{Kind: plan.Restart, Processes: d.Peers(service)[:1]}, d.Peers(service)[0], now)
 		return outage.Size > 0 && d.Accepts(d.Peers(service)[0], outage)
 	}
 	got := []bool{

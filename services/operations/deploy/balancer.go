@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/base/lifecycle"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
@@ -36,19 +37,21 @@ func (r *run) reload(ctx context.Context, s plan.Step) error {
 
 // switchProtocol changes the line while the gateway is stopped, because it serves nobody while the two disagree.
 func (r *run) switchProtocol(ctx context.Context, s plan.Step) error {
-	p := s.Processes[0]
-	if err := r.awaitSpare(ctx, s); err != nil {
+	p, _ := lists.Find(s.Processes, plan.Process.IsGateway)
+	if err := r.awaitSpares(ctx, s); err != nil {
 		return err
 	}
 	return r.changeGateway(ctx, p, func() error {
 		r.cluster.disconnect()
-		if err := r.change(ctx, p.Host, "systemctl", nil, "stop", p.Unit()); err != nil {
-			return err
+		for _, stopping := range slices.Backward(s.Processes) { // A gateway in its own unit stops before the node that it is about to join.
+			if err := r.change(ctx, p.Host, "systemctl", nil, "stop", stopping.OwnUnit()); err != nil {
+				return err
+			}
 		}
 		if err := r.reload(ctx, s); err != nil {
 			return err
 		}
-		return r.startAndSync(ctx, p)
+		return r.startAndSync(ctx, s.Processes)
 	})
 }
 

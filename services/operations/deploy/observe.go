@@ -127,6 +127,7 @@ func (r *run) observeMachines(ctx context.Context, survey plan.Survey, site *pla
 	}
 	networks := map[string]*plan.Network{}
 	for host := range survey.Hosts {
+		site.NoteJoined(host)
 		questions[host] = lists.Map(survey.DirsOn(host, site), func(path string) question {
 			return aboutDir(path, func(dir plan.Directory) { site.Dirs[host] = append(site.Dirs[host], dir) })
 		})

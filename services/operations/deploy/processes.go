@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,10 +24,22 @@ import (
 // amount is 0, and has stalled if the amount does not shrink for Options.Patience.
 
 func (r *run) start(ctx context.Context, s plan.Step) error {
-	if err := r.onEachMachine(ctx, s.Processes, "start"); err != nil {
+	if err := r.startUnits(ctx, s.Processes); err != nil {
 		return err
 	}
 	return r.awaitProcesses(ctx, s.Processes, true, r.isReady)
+}
+
+// startUnits starts or restarts processes. A joined gateway's own unit must end first, and for good, because it would have the same ports.
+func (r *run) startUnits(ctx context.Context, processes []plan.Process) error {
+	joined := lists.Filter(processes, func(p plan.Process) bool { return p.Joined })
+	err := forEach(joined, func(p plan.Process) error {
+		return r.change(ctx, p.Host, "systemctl", nil, "disable", "--now", p.OwnUnit())
+	})
+	if err != nil {
+		return err
+	}
+	return r.onEachMachine(ctx, processes, "start")
 }
 
 func (r *run) enable(ctx context.Context, s plan.Step) error {
@@ -42,29 +55,28 @@ func (r *run) verify(ctx context.Context, s plan.Step) error {
 }
 
 func (r *run) restart(ctx context.Context, s plan.Step) error {
-	p := s.Processes[0]
-	if err := r.awaitSpare(ctx, s); err != nil {
+	if err := r.awaitSpares(ctx, s); err != nil {
 		return err
 	}
-	if p.IsGateway() {
-		return r.changeGateway(ctx, p, func() error { return r.startAndSync(ctx, p) })
+	if gateway, found := lists.Find(s.Processes, plan.Process.IsGateway); found {
+		return r.changeGateway(ctx, gateway, func() error { return r.startAndSync(ctx, s.Processes) })
 	}
-	return r.startAndSync(ctx, p)
+	return r.startAndSync(ctx, s.Processes)
 }
 
 // storeCheckTime is how long a new instance of tiering takes to report that the store refuses it, if it cannot say that it still waits.
 const storeCheckTime = 3 * time.Second
 
-// startAndSync starts or restarts a process, and waits until it is ready and its replicas are in sync.
-func (r *run) startAndSync(ctx context.Context, p plan.Process) error {
+// startAndSync starts or restarts processes, and waits until they are ready and their replicas are in sync.
+func (r *run) startAndSync(ctx context.Context, processes []plan.Process) error {
 	r.cluster.disconnect() // A gateway would wait for this connection too.
-	if err := r.change(ctx, p.Host, "start", nil, p.Unit()); err != nil {
+	if err := r.startUnits(ctx, processes); err != nil {
 		return err
 	}
-	if err := r.awaitProcesses(ctx, []plan.Process{p}, true, r.isInSync); err != nil {
+	if err := r.awaitProcesses(ctx, processes, true, r.isInSync); err != nil {
 		return err
 	}
-	if p.Service == plan.Tiering && clustersettings.FirstStoreAnswer.IsMissingIn(r.steps.To) {
+	if processes[0].Service == plan.Tiering && clustersettings.FirstStoreAnswer.IsMissingIn(r.steps.To) {
 		return lifecycle.Sleep(ctx, storeCheckTime)
 	}
 	return nil
@@ -73,7 +85,7 @@ func (r *run) startAndSync(ctx context.Context, p plan.Process) error {
 func (r *run) remove(ctx context.Context, s plan.Step) error {
 	p := s.Processes[0]
 	if !p.IsController() { // It is no voter any more.
-		if err := r.awaitSpare(ctx, s); err != nil {
+		if err := r.awaitSpares(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -95,16 +107,25 @@ func (r *run) setAside(ctx context.Context, p plan.Process, files []string) erro
 // silencePatience is how long a cluster that does not answer may hold a restart up.
 const silencePatience = 30 * time.Second
 
+// awaitSpares waits for each process that a step stops. A node's guard comes last, because what it sees is out of date soonest.
+func (r *run) awaitSpares(ctx context.Context, s plan.Step) error {
+	for _, p := range slices.Backward(s.Stopped()) {
+		if err := r.awaitSpare(ctx, s, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // awaitSpare returns when clients can do without a process, or the operator has accepted this outage. Even then it waits for
 // what is still recovering, so that the outage is no larger than it has to be.
-func (r *run) awaitSpare(ctx context.Context, s plan.Step) error {
-	p := s.Processes[0]
+func (r *run) awaitSpare(ctx context.Context, s plan.Step, p plan.Process) error {
 	var present plan.Outage
 	var silentSince time.Time
 	err := r.await(ctx, func(ctx context.Context) (remaining, error) {
 		now := r.present(ctx, p)
 		var least plan.Outage
-		present, least = r.steps.Cost(s, now)
+		present, least = r.steps.Cost(s, p, now)
 		switch {
 		case now.Cluster != nil || !p.IsNode():
 			silentSince = time.Time{}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/readiness"
 	"chancery.example/chancery.git/services/kafka/metaproperties"
 	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 )
@@ -118,6 +119,7 @@ func unitOf(properties map[string]string) plan.Unit {
 	case properties["ActiveState"] == "activating" && properties["MainPID"] != "0":
 		u.State = plan.Starting
 	}
+	u.RunsGateway = u.State != plan.Down && properties["StatusText"] == readiness.Joined
 	return u
 }
 

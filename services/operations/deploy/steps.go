@@ -138,6 +138,6 @@ func pack(files plan.Files) (io.Reader, error) {
 func (r *run) onEachMachine(ctx context.Context, processes []plan.Process, script string, args ...string) error {
 	byHost := lists.Group(processes, func(p plan.Process) string { return p.Host })
 	return forEach(slices.Sorted(maps.Keys(byHost)), func(host string) error {
-		return r.change(ctx, host, script, nil, slices.Concat(args, lists.Map(byHost[host], plan.Process.Unit))...)
+		return r.change(ctx, host, script, nil, slices.Concat(args, plan.UnitsOf(byHost[host]))...)
 	})
 }

@@ -40,7 +40,9 @@ type Machine struct {
 	Zone     string        `yaml:"zone,omitempty" json:"zone,omitempty"`
 	Pool     nodepool.Name `yaml:"pool,omitempty" json:"pool,omitempty"`
 	Services []string      `yaml:"services,flow" json:"services"`
-	Settings Settings      `yaml:"settings,omitempty" json:"settings,omitempty"`
+	// Joined runs the gateway in the storage node's process.
+	Joined   bool     `yaml:"joined,omitempty" json:"joined,omitempty"`
+	Settings Settings `yaml:"settings,omitempty" json:"settings,omitempty"`
 }
 
 // Settings are the keys and values of a properties file.
@@ -101,7 +103,7 @@ func (c Cluster) placeControllers() {
 
 const clusterFileHeader = `# Edit this file, and run 'chancery deploy --dir DIR'. 'chancery runbook jobs' explains it.
 # The services are controllerd, storaged, coordinatord, gateway, tiering and mirroring.
-# A machine can have settings of its own, such as log.dirs.
+# A machine can have settings of its own, such as log.dirs. With 'joined: true', its storaged and gateway share one process.
 `
 
 func (c Cluster) encode() ([]byte, error) {
@@ -126,7 +128,7 @@ func parseCluster(text []byte) (c Cluster, err error) {
 		line, message := yamlsyntax.Explain(text, err)
 		return c, fmt.Errorf("line %d: %s", line, message)
 	case err != nil:
-		return c, fmt.Errorf("%s\nexpected address, pools (each with address), machines (each with host, zone, pool, services and settings), "+
+		return c, fmt.Errorf("%s\nexpected address, pools (each with address), machines (each with host, zone, pool, services, joined and settings), "+
 			"and settings as 'key: value'; write a setting's list as one text with commas", suggestKeys(err.Error()))
 	}
 	if err := decoder.Decode(new(any)); !errors.Is(err, io.EOF) {
@@ -141,7 +143,7 @@ var unknownField = regexp.MustCompile(`field (.*) not found in type \S+`)
 func suggestKeys(message string) string {
 	return unknownField.ReplaceAllStringFunc(message, func(found string) string {
 		key := unknownField.FindStringSubmatch(found)[1]
-		near := spelling.Nearest(strings.ToLower(key), strings.Fields("address balancers pools machines settings host zone pool services"))
+		near := spelling.Nearest(strings.ToLower(key), strings.Fields("address balancers pools machines settings host zone pool services joined"))
 		if near == "" || near == key {
 			return fmt.Sprintf("the key %.100q does not belong here; check its indentation", key)
 		}
@@ -240,6 +242,9 @@ func (m Machine) validate(earlier []Machine) error {
 			return fmt.Errorf("unknown service %q: expected some of %s", name, configdef.AllServices)
 		}
 	}
+	if err := m.validateJoined(); err != nil {
+		return err
+	}
 	for _, key := range sortedKeys(m.Settings) {
 		kind := configdef.ScopeOf(key).Kind
 		if kind == configdef.ClusterScope || kind == configdef.ComparedScope || key == EndpointKey || key == restoreNodesKey {
@@ -254,6 +259,8 @@ func (s Settings) validate() error {
 		switch {
 		case !validKey.MatchString(key):
 			return fmt.Errorf("setting %q: expected a key such as log.retention.ms", key)
+		case key == joinKey:
+			return fmt.Errorf("%s cannot be set: write 'joined: true' beside the machine's services", key)
 		case configdef.Matches(derivedKeys, key):
 			return fmt.Errorf("%s cannot be set, because init derives it and the other files depend on it", key)
 		}

@@ -56,9 +56,7 @@ func (p *planner) byHand(s Step) instruction {
 		remove := fmt.Sprintf("chancery nodes remove-controller %d --execute --command-config %s", s.Processes[0].ID, p.shown(ClientFile))
 		return instruction{"Remove the voter", []string{remove}}
 	case Restart:
-		process := s.Processes[0]
-		restart := fmt.Sprintf("'systemctl restart %s && %s'", process.Unit(), awaitPage(process, "/readyz/replicas"))
-		return instruction{"Restart these one at a time. Each command returns when the next may begin", []string{ssh(process.Host, restart)}}
+		return instruction{"Restart these one at a time. Each command returns when the next may begin", []string{p.restartCommand(s.Processes)}}
 	case Reload:
 		install := "'cat > /etc/haproxy/haproxy.cfg && systemctl reload-or-restart haproxy' < " + p.shown(p.next.Cluster.entranceOf(s.Pool).file())
 		commands := lists.Map(s.Hosts, func(host string) string { return ssh(host, install) })
@@ -77,6 +75,26 @@ func (p *planner) byHand(s Step) instruction {
 	default:
 		return instruction{}
 	}
+}
+
+// restartCommand is for the processes of one step. The node's unit comes first, so a gateway that is separated finds its ports free.
+func (p *planner) restartCommand(processes []Process) string {
+	var commands []string
+	for _, process := range processes {
+		if process.Joined && !p.last.joins(process.Host) {
+			commands = append(commands, "systemctl disable --now "+process.OwnUnit())
+		}
+	}
+	for _, unit := range UnitsOf(processes) {
+		commands = append(commands, "systemctl restart "+unit)
+	}
+	for _, process := range processes {
+		if p.last.place(process).Joined && !process.Joined {
+			commands = append(commands, "systemctl enable "+process.OwnUnit())
+		}
+		commands = append(commands, awaitPage(process, "/readyz/replicas"))
+	}
+	return ssh(processes[0].Host, "'"+strings.Join(commands, " && ")+"'")
 }
 
 func ssh(host, command string) string { return "ssh root@" + host + " " + command }
@@ -98,12 +116,9 @@ func (p *planner) spreadCommand(g Process) string {
 
 // systemctl returns a command for each machine.
 func systemctl(verb string, processes []Process) (commands []string) {
-	units := map[string]string{}
-	for _, p := range processes {
-		units[p.Host] += " " + p.Unit()
-	}
-	for _, host := range sortedKeys(units) {
-		commands = append(commands, ssh(host, "systemctl "+verb+units[host]))
+	byHost := lists.Group(processes, func(p Process) string { return p.Host })
+	for _, host := range sortedKeys(byHost) {
+		commands = append(commands, ssh(host, "systemctl "+verb+" "+strings.Join(UnitsOf(byHost[host]), " ")))
 	}
 	return commands
 }

@@ -85,6 +85,7 @@ func (p *planner) newRollout(site *Site, w Wishes) *rollout {
 	r.leaving = append(r.leaving, lists.Filter(r.strangers(), func(process Process) bool { return !keepsData(process.Service) })...)
 	r.first = r.filesFor(append(r.otherVersions(), r.lingeringVersions()...))
 	r.final = r.filesFor(r.lingeringVersions())
+	r.wanted = lists.Map(r.wanted, r.first.place)
 	return r
 }
 

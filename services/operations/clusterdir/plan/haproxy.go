@@ -48,16 +48,24 @@ func (s *state) haproxy(e entrance, pending []string) []byte {
 	text := fmt.Appendf([]byte(generatedHeader), haproxyDefaults, gatewayAdminPort)
 	// The consoles and the registries get the header too, or an ACL for a host would not hold there.
 	hosts := s.Cluster.hostsIn(e.pool, gateway)
-	servers := lists.Map(hosts, func(host string) string {
+	server := func(host string) string {
 		return serverLine(host, s.usesProxyProtocol(host) != slices.Contains(pending, host))
-	})
-	text = fmt.Appendf(text, "\nlisten kafka\n  bind %s\n%s", kafka, strings.Join(servers, ""))
-	rest := fmt.Sprintf("%s  bind %s\n%s", consolesSection, https, strings.Join(servers, ""))
+	}
+	// Each gateway is checked once for all backends of Kafka's ports.
+	tracking := func(host, options string) string {
+		return strings.TrimSuffix(server(host), "\n") + options + " no-check track kafka/" + host + "\n"
+	}
+	servers := strings.Join(lists.Map(hosts, server), "")
+	text = fmt.Appendf(text, "\nlisten kafka\n  bind %s\n%s", kafka, servers)
+	rules, backends := s.nearRoutes(e, tracking)
+	rest := fmt.Sprintf("%s%s  bind %s\n%s%s", rules, consolesSection, https, servers, backends)
+	for _, host := range hosts {
+		rest += "\nbackend only-" + host + "\n" + tracking(host, "")
+	}
 	if ifLoopback(e.Address) != "" { // It listens on no other address.
 		return append(text, rest...)
 	}
-	routes, backends := routesTo(hosts, servers, crc32.ChecksumIEEE(text))
-	return append(text, routes+rest+backends...)
+	return append(text, routesTo(hosts, crc32.ChecksumIEEE([]byte(string(text)+rest)))+rest+"\nbackend nobody\n"...)
 }
 
 // routeNetwork is a part of the loopback network, so only HAProxy's own host can dial it.
@@ -65,15 +73,14 @@ const routeNetwork = "127.128.0.0/9"
 
 // routesTo gives each gateway an address in routeNetwork, by which a deployment sees that this gateway answers through HAProxy. The addresses
 // depend on the rest of the file, so a process that has failed to reload does not know them.
-func routesTo(hosts, servers []string, checksum uint32) (routes, backends string) {
-	routes = "  # With these, 'chancery deploy' tries each gateway from this host.\n"
+func routesTo(hosts []string, checksum uint32) string {
+	routes := "  # With these, 'chancery deploy' tries each gateway from this host.\n"
 	address := netip.AddrFrom4([4]byte{127, 128 + byte(checksum>>8%127), byte(checksum % 256), 0})
-	for i, host := range hosts {
+	for _, host := range hosts {
 		address = address.Next()
 		routes += fmt.Sprintf("  use_backend only-%s if { dst %s }\n", host, address)
-		backends += fmt.Sprintf("\nbackend only-%s\n%s no-check track kafka/%[1]s\n", host, strings.TrimSuffix(servers[i], "\n"))
 	}
-	return routes + "  use_backend nobody if { dst " + routeNetwork + " }\n", backends + "\nbackend nobody\n"
+	return routes + "  use_backend nobody if { dst " + routeNetwork + " }\n"
 }
 
 var route = regexp.MustCompile(`use_backend only-(\S+) if \{ dst (\S+) \}`)

@@ -52,17 +52,17 @@ func (d *Deployment) Peers(service string) []Process {
 	return lists.Filter(slices.Concat(r.wanted, r.leaving), func(p Process) bool { return p.Service == service && !r.isGone(p.Host) })
 }
 
-// Cost returns what it costs to stop the process of a step now, and what it would cost once everything has recovered that can.
-func (d *Deployment) Cost(s Step, now Present) (present, least Outage) {
+// Cost returns what it costs to stop a process of a step now, and what it would cost once everything has recovered that can.
+func (d *Deployment) Cost(s Step, p Process, now Present) (present, least Outage) {
 	r := d.rollout
 	canRecover := func(p Process) bool {
 		return now.CutOff[p.File()] == "" && (now.Health[p.File()] == Ready || r.isWanted(p))
 	}
-	least = r.cost(s, now, canRecover)
+	least = r.cost(s, p, now, canRecover)
 	if least.kind == unknownLoss { // The cluster may answer again.
 		least = Outage{}
 	}
-	return r.cost(s, now, func(Process) bool { return false }), least
+	return r.cost(s, p, now, func(Process) bool { return false }), least
 }
 
 // Accepts reports whether the operator has accepted an outage for the stop of a process.
@@ -84,10 +84,11 @@ func (d *Deployment) listOutages() {
 	d.listed = map[string]Outage{}
 	texts := r.lastingOutages(d.Steps)
 	for _, s := range lists.Filter(d.Steps, Step.stops) {
-		p := s.Processes[0]
-		if isDrained := s.Kind == Remove && p.IsNode(); !isDrained || now.Cluster == nil {
-			d.listed[p.File()] = r.cost(s, now, isStarted)
-			texts = append(texts, d.listed[p.File()].Text)
+		for _, p := range s.Stopped() {
+			if isDrained := s.Kind == Remove && p.IsNode(); !isDrained || now.Cluster == nil {
+				d.listed[p.File()] = r.cost(s, p, now, isStarted)
+				texts = append(texts, d.listed[p.File()].Text)
+			}
 		}
 	}
 	d.Outages = without(lists.Distinct(texts), []string{""})
@@ -98,9 +99,8 @@ func (s Step) stops() bool {
 	return s.Kind == Restart || s.Kind == Switch || s.Kind == Remove && !s.Processes[0].IsController()
 }
 
-// cost returns the outage of a step. The processes for which recovers is true count as ready and in sync.
-func (r *rollout) cost(s Step, now Present, recovers func(Process) bool) Outage {
-	p := s.Processes[0]
+// cost returns the outage of a process in a step. The processes for which recovers is true count as ready and in sync.
+func (r *rollout) cost(s Step, p Process, now Present, recovers func(Process) bool) Outage {
 	works := func(p Process) bool { return now.Health[p.File()] == Ready && now.CutOff[p.File()] == "" }
 	switch {
 	case p.IsNode() && now.Cluster == nil:
@@ -209,8 +209,9 @@ func (r *rollout) confirmOutages(steps []Step) error {
 func (r *rollout) lastingOutages(steps []Step) []string {
 	reasons := []string{r.keyChangeOutage()}
 	all := func(Process) bool { return true }
-	for _, s := range lists.Filter(steps, func(s Step) bool { return s.Kind == Restart || s.Kind == Switch }) {
-		if p := s.Processes[0]; !p.IsController() && (!p.IsNode() || r.site.Cluster != nil) {
+	restarts := lists.Filter(steps, func(s Step) bool { return s.Kind == Restart || s.Kind == Switch })
+	for _, p := range lists.Flat(restarts, func(s Step) []Process { return s.Processes }) {
+		if !p.IsController() && (!p.IsNode() || r.site.Cluster != nil) {
 			reasons = append(reasons, r.outage(p, r.site.Cluster, all, all).Text)
 		}
 	}

@@ -23,7 +23,7 @@ func (r *rollout) temporaryData(p Process) string {
 
 // refuseTemporaryData lets no step erase such data, or begin to keep any. The steps that remove a process stay possible.
 func (r *rollout) refuseTemporaryData(steps []Step) error {
-	starting := lists.Filter(steps, func(s Step) bool { return s.Kind == Start || s.Kind == Restart || s.Kind == Join })
+	starting := lists.Filter(steps, func(s Step) bool { return s.Kind == Start || s.Kind == Restart || s.Kind == Switch || s.Kind == Join })
 	var errs []error
 	for _, p := range lists.Flat(starting, func(s Step) []Process { return s.Processes }) {
 		wayOut := "drain the node"

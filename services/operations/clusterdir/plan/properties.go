@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
@@ -200,6 +201,9 @@ func (s *state) wiringOf(p process) Settings {
 	}
 	if pool := p.poolOf(p.name); pool != nodepool.Default {
 		own[poolKey] = pool.String()
+	}
+	if p.name == storaged && p.Joined {
+		own[joinKey] = InstallDir + path.Base(gatewayOn(p.Host).File())
 	}
 	if p.name == gateway {
 		maps.Copy(own, listenersOf(ifIP(p.Host), s.Cluster.entranceOf(p.Pool).Address, s.BrokerPorts))

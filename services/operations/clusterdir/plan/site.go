@@ -132,6 +132,9 @@ type Unit struct {
 	StartedWith map[string]string
 	// CutOff says why a ready gateway does not answer through a load balancer, or a ready instance of tiering cannot use the store.
 	CutOff string
+	// RunsGateway means that a storage node's process runs the gateway too. IsInNode means that a gateway has no other process, so all
+	// but Enabled is about that one.
+	RunsGateway, IsInNode bool
 }
 
 func (u Unit) isInUse() bool { return u.Enabled || u.State != Down }
@@ -216,6 +219,8 @@ type Process struct {
 	Dirs []string `json:"dirs,omitempty"`
 	// Emptied means that the operator has vouched for its removal, so it does not get its id back if it returns.
 	Emptied bool `json:"emptied,omitempty"`
+	// Joined means that a step runs this gateway in its storage node's process.
+	Joined bool `json:"-"`
 }
 
 func (p Process) String() string { return p.Service + " on " + p.Host }
@@ -223,8 +228,26 @@ func (p Process) String() string { return p.Service + " on " + p.Host }
 // File is the path of its settings.
 func (p Process) File() string { return p.Host + "/" + p.Service + ".properties" }
 
-// Unit is its name for systemd.
-func (p Process) Unit() string { return "chancery@" + p.Service }
+// Unit is the name for systemd of the process that runs it.
+func (p Process) Unit() string {
+	if p.Joined {
+		return nodeOn(p.Host).OwnUnit()
+	}
+	return p.OwnUnit()
+}
+
+// OwnUnit is the unit that runs it alone.
+func (p Process) OwnUnit() string { return "chancery@" + p.Service }
+
+// UnitsOf returns those that run some processes of one machine.
+func UnitsOf(processes []Process) (units []string) {
+	for _, p := range processes {
+		if !slices.Contains(units, p.Unit()) {
+			units = append(units, p.Unit())
+		}
+	}
+	return units
+}
 
 // AdminAddress is that of its admin port.
 func (p Process) AdminAddress() string { return hostPort(p.Host, serviceOf(p.Service).adminPort) }
@@ -331,7 +354,10 @@ func (s *state) assumedSite(next *state) *Site {
 	site := NewSite()
 	site.contents = s.contents
 	for _, p := range s.members() {
-		site.Units[p.File()] = Unit{Enabled: true, State: Running, Health: Ready, Since: time.Unix(0, 0)}
+		isInNode := s.place(p).Joined
+		site.Units[p.File()] = Unit{
+			Enabled: !isInNode, State: Running, Health: Ready, Since: time.Unix(0, 0), RunsGateway: p.IsNode() && s.joins(p.Host), IsInNode: isInNode,
+		}
 		for _, dir := range p.Dirs {
 			site.Dirs[p.Host] = append(site.Dirs[p.Host], Directory{Path: dir, IsUsed: true})
 		}

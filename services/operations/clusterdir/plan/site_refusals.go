@@ -175,6 +175,7 @@ func (r *rollout) refuseVersions() error {
 	}
 	lacking := lists.Filter(r.ownKeys(), func(key string) bool { return r.LacksKey(target, key) })
 	uses := lists.Map(lacking, func(key string) string { return fmt.Sprintf("%s sets %s: remove that line", ClusterFile, key) })
+	uses = append(uses, r.joinedUses(target)...)
 	if r.rollsBack() && r.site.Cluster != nil {
 		uses = append(uses, r.site.Cluster.Newer...)
 	}
@@ -235,7 +236,8 @@ func (r *rollout) confirmHiddenClients() error {
 // confirmLogin ends a run before its first step if a later one would have to ask the cluster.
 func (r *rollout) confirmLogin(steps []Step) error {
 	asks := func(s Step) bool {
-		return s.Kind == Drain || s.Kind == RemoveVoter || s.Kind == GiveUp || s.Kind == Restart && s.Processes[0].IsNode() && !r.AcceptOutage
+		restartsNode := (s.Kind == Restart || s.Kind == Switch) && s.Processes[0].IsNode()
+		return s.Kind == Drain || s.Kind == RemoveVoter || s.Kind == GiveUp || restartsNode && !r.AcceptOutage
 	}
 	if !r.site.RefusesLogin || !slices.ContainsFunc(steps, asks) {
 		return nil

@@ -62,6 +62,8 @@ const (
 type Step struct {
 	Kind      Kind
 	Processes []Process
+	// Ended has the gateway that stops with the node of a Restart or a Remove, if the step does not start it again.
+	Ended []Process
 	// Hosts are the load balancers of Switch, Reload and Spread, and otherwise machines.
 	Hosts []string
 	// Pool is that of those load balancers.
@@ -79,6 +81,9 @@ type Step struct {
 	// Replaces means that Join first removes the voter with the same id. Resets means that it first renames the data aside.
 	Replaces, Resets bool
 }
+
+// Stopped returns all that a Restart, a Switch or a Remove stops.
+func (s Step) Stopped() []Process { return slices.Concat(s.Processes, s.Ended) }
 
 func (s Step) String() string {
 	hosts := strings.Join(s.Hosts, ", ")
@@ -144,7 +149,6 @@ type fileSet struct {
 func (r *rollout) steps() []Step {
 	dead := lists.Filter(r.leaving, func(p Process) bool { return r.unit(p).State == Down })
 	live := lists.Filter(r.leaving, func(p Process) bool { return r.unit(p).State != Down })
-	restarts := r.restarts(r.isStale)
 	steps := slices.Concat(
 		r.preparations(),
 		r.previewRestore(),
@@ -155,13 +159,13 @@ func (r *rollout) steps() []Step {
 		together(Undrain, lists.Filter(r.wanted, r.isDrainedByMistake)),
 		r.giveUp(r.goneNodes()),
 		together(Drain, lists.Filter(dead, r.mayHaveReplicas)),
-		restarts,
+		r.restarts(),
 		together(Start, lists.Filter(r.wanted, r.startsLate)),
 		r.newKeys(),
 		r.giveUp(r.replacedNodes()),
 		together(Drain, lists.Filter(live, r.mayHaveReplicas)),
 		each(RemoveVoter, lists.Filter(live, r.mayVote)),
-		each(Remove, lists.Filter(r.leaving, r.hasRemains)),
+		lists.Flat(lists.Filter(r.leaving, r.hasRemains), r.removal),
 		each(Unregister, lists.Filter(r.leaving, r.mayHaveReplicas)),
 		r.discard(),
 	)
@@ -274,7 +278,7 @@ func (r *rollout) readAtStart(p Process) []string {
 	return append(settings.ownFiles(), p.Service+".properties", trustStore)
 }
 
-// isStale reports whether a process runs with another binary, other files or other disks than the machine has after the preparations.
+// isStale reports whether a process runs with another binary, other files, other disks or in another unit than it has after the preparations.
 // If it has not said which files it has read, any change since its start counts, even that of an owner. That includes the second in which it
 // began, so whoever copies files lets that second pass.
 func (r *rollout) isStale(p Process) bool {
@@ -287,7 +291,7 @@ func (r *rollout) isStale(p Process) bool {
 		return r.site.Sums[file] != r.first.Sums[file] || !r.site.Written[file].Before(unit.Since)
 	}
 	hasOtherBinary := unit.Replaced || r.needsPackage(p.Host)
-	return unit.State != Down && (r.RestartAll || hasOtherBinary || r.runsWithoutDisk(p) || slices.ContainsFunc(r.readAtStart(p), differs))
+	return r.isMisplaced(p) || unit.State != Down && (r.RestartAll || hasOtherBinary || r.runsWithoutDisk(p) || slices.ContainsFunc(r.readAtStart(p), differs))
 }
 
 // hasRun reports whether the cluster has ever had a quorum. A storage node writes to its directories only then.
@@ -327,6 +331,9 @@ func (r *rollout) startsLate(p Process) bool {
 func (r *rollout) needsStart(p Process) bool {
 	unit := r.unit(p)
 	servesNobody := unit.State == Starting || (p.IsController() && unit.Health == Unready && len(r.readyControllers()) == 0)
+	if p.Joined && !r.needsStart(nodeOn(p.Host)) { // Its start would be the restart of a node that serves.
+		return false
+	}
 	return !r.mustJoin(p) && (unit.State == Down || (r.isStale(p) && servesNobody))
 }
 
@@ -341,7 +348,7 @@ func (r *rollout) starts() []Step {
 		reloads = r.reloads()
 	}
 	return slices.Concat(
-		together(Enable, lists.Filter(running, func(p Process) bool { return !r.unit(p).Enabled })),
+		together(Enable, lists.Filter(running, func(p Process) bool { return !r.unit(p).Enabled && !p.Joined && !r.unit(p).IsInNode })),
 		together(Start, lists.Filter(starting, Process.IsController)),
 		reloads,
 		together(Start, slices.DeleteFunc(starting, Process.IsController)),
@@ -358,32 +365,29 @@ func (r *rollout) joins() []Step {
 // restarts restarts processes one at a time, in the order of their services, which begins with the controllers. The active controller is the
 // last of those, so that leadership changes only once. What is cut off is the first of its service, because the change may be its repair.
 // A gateway whose line in HAProxy must change gets a Switch instead.
-func (r *rollout) restarts(mustRestart func(Process) bool) (steps []Step) {
-	processes := lists.Filter(r.wanted, func(p Process) bool { return mustRestart(p) && !r.needsStart(p) && !r.mustJoin(p) })
-	rank := func(p Process) int {
+func (r *rollout) restarts() []Step {
+	processes := lists.Filter(r.wanted, func(p Process) bool {
+		return r.isStale(p) && !r.needsStart(p) && !r.mustJoin(p) && !r.runsInLeavingNode(p)
+	})
+	steps := r.restartsOf(processes, r.first.contents)
+	rank := func(s Step) int {
 		switch {
-		case r.unit(p).CutOff != "":
+		case slices.ContainsFunc(s.Processes, func(p Process) bool { return r.unit(p).CutOff != "" }):
 			return -1
-		case r.isActiveController(p):
+		case r.isActiveController(s.Processes[0]):
 			return 1
 		}
 		return 0
 	}
-	slices.SortStableFunc(processes, func(a, b Process) int {
-		if a.Service == b.Service {
-			return cmp.Compare(rank(a), rank(b))
-		}
-		return cmp.Compare(slices.Index(services, serviceOf(a.Service)), slices.Index(services, serviceOf(b.Service)))
-	})
+	order := func(s Step) int { return slices.Index(services, serviceOf(s.Processes[0].Service)) }
+	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Or(cmp.Compare(order(a), order(b)), cmp.Compare(rank(a), rank(b))) })
 	pending := r.pendingSwitches()
-	for _, p := range processes {
-		step := Step{Kind: Restart, Processes: []Process{p}}
-		if p.IsGateway() && slices.Contains(pending, p.Host) {
+	for i, s := range steps {
+		if p, found := lists.Find(s.Processes, Process.IsGateway); found && slices.Contains(pending, p.Host) {
 			pending = without(pending, []string{p.Host})
 			e := r.next.Cluster.entranceOf(p.Pool)
-			step = Step{Kind: Switch, Processes: step.Processes, Pool: p.Pool, Hosts: r.ownBalancers(e), Config: string(r.next.haproxy(e, pending)), Spreads: true}
+			steps[i] = Step{Kind: Switch, Processes: s.Processes, Pool: p.Pool, Hosts: r.ownBalancers(e), Config: string(r.next.haproxy(e, pending)), Spreads: true}
 		}
-		steps = append(steps, step)
 	}
 	return steps
 }
@@ -398,7 +402,8 @@ func (r *rollout) newKeys() []Step {
 	if len(copying.Hosts) == 0 {
 		return nil
 	}
-	return append([]Step{copying}, each(Restart, lists.Filter(r.wanted, func(p Process) bool { return copying.Files.has(p.File()) }))...)
+	changed := lists.Filter(r.wanted, func(p Process) bool { return copying.Files.has(p.File()) })
+	return append([]Step{copying}, r.restartsOf(changed, r.final.contents)...)
 }
 
 // mayVote reports whether a process may be a voter. Any controller may, unless the cluster has answered and does not list it.
@@ -452,10 +457,10 @@ func (r *rollout) conclusions(steps []Step) (more []Step) {
 	isCatchingUp := slices.ContainsFunc(r.wanted, r.isOutOfSync)
 	mayCatchUp := r.Deploys && r.site.Cluster == nil // Then only the admin ports can tell.
 	if len(steps) > 0 || isCatchingUp || mayCatchUp {
-		more = append(more, Step{Kind: Verify, Processes: r.wanted})
+		more = append(more, Step{Kind: Verify, Processes: lists.Map(r.wanted, r.final.place)})
 	}
 	movesLeaders := func(s Step) bool {
-		return (s.Kind == Restart || s.Kind == Start) && slices.ContainsFunc(s.Processes, Process.IsNode)
+		return (s.Kind == Restart || s.Kind == Switch || s.Kind == Start) && slices.ContainsFunc(s.Processes, Process.IsNode)
 	}
 	if r.hasRun() && (isCatchingUp || has(movesLeaders)) {
 		more = append(more, Step{Kind: Elect})

@@ -46,7 +46,7 @@ for subject; do
 		say $position $(systemctl --version 2>/dev/null | sed -n '1s/^systemd \([0-9]*\).*/\1/p')
 		;;
 	unit:*)
-		state=$(systemctl show -p LoadState -p ActiveState -p SubState -p UnitFileState -p MainPID -p ExecMainStartTimestamp "$name")
+		state=$(systemctl show -p LoadState -p ActiveState -p SubState -p UnitFileState -p MainPID -p ExecMainStartTimestamp -p StatusText "$name")
 		pid=$(printf '%s\n' "$state" | sed -n 's/^MainPID=//p')
 		if [ "$pid" != 0 ] && [ "$name" != haproxy ]; then
 			running=$(version "/proc/$pid/exe")
