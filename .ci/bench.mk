@@ -4,8 +4,8 @@ BENCH ?=
 # The release that the benchmark compares with.
 BENCH_RELEASE ?= $(LAST_RELEASE)
 BENCH_TOOLS = $(addprefix $(TOOLS)/,kafka minio-$(MINIO_VERSION) chancery-$(BENCH_RELEASE))
-bench: build $(BENCH_TOOLS) ## the production shape beside its floor, a warm Apache Kafka and an earlier release, and a drain; needs a JDK, Maven and micromamba
-	$(STATIC) go run ./services/bench --headline --binary $(BINARY) --kafka-jars $(TOOLS)/kafka --release $(TOOLS)/chancery-$(BENCH_RELEASE) \
+bench: build $(BENCH_TOOLS) ## init's cluster and others beside a warm Apache Kafka and an earlier release, and a drain; needs HAProxy, iproute2, a JDK, Maven and micromamba
+	PATH="$$PATH:/usr/sbin" $(STATIC) go run ./services/bench --headline --binary $(BINARY) --kafka-jars $(TOOLS)/kafka --release $(TOOLS)/chancery-$(BENCH_RELEASE) \
 		--minio $(TOOLS)/minio-$(MINIO_VERSION)/bin/minio $(BENCH)
 	$(if $(filter --work% --only%,$(BENCH)),,$(UNDER_TEST) go test -run '^$$' -bench 'Moves$$' -benchtime 1x ./services/bench/features)
 
@@ -20,7 +20,7 @@ bench-previous: $(if $(filter $(BINARY),$(NEW) $(OLD)),build) $(filter $(TOOLS)/
 bench-flows: build $(TOOLS)/chancery-$(BENCH_RELEASE) ## how this tree and the last release use the connections between the services, and the CPU of bulk produce; needs Linux
 	$(STATIC) CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench 'Flows$$' -benchtime 1x ./services/bench \
 		-args -old $(abspath $(OLD)) -works '$(WORKS)' $(BENCH)
-	$(if $(WORKS),,$(STATIC) go run ./services/bench --headline --binary $(BINARY) --release $(OLD) \
+	$(if $(WORKS),,PATH="$$PATH:/usr/sbin" $(STATIC) go run ./services/bench --headline --binary $(BINARY) --release $(OLD) \
 		--only production,production@release,production-floor --work '^produce acks=all, 64 KiB' --rounds 9 --time 3s --warm-up 1s)
 
 bench-standby: build ## one link for 100 and for 1,000 tenants at a round trip of 60 ms: a busy tenant, revocations, idle cost and a failover; needs Linux

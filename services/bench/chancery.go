@@ -7,9 +7,9 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
-	"strings"
 
 	"chancery.example/chancery.git/services/access/mtls"
+	"chancery.example/chancery.git/services/access/mtls/certs"
 	"chancery.example/chancery.git/services/operations/playground"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
@@ -38,13 +38,16 @@ func (c *deployment) startChancery(ctx context.Context, o options, settings []st
 	if c.noWriteBack {
 		settings = append([]string{"log.dir.writeback.enable=false"}, settings...)
 	}
-	port, err := ports.FreeRun(playgroundPorts)
-	if err != nil {
-		return err
-	}
 	binary := o.binary
 	if c.released {
 		binary = o.release
+	}
+	if c.program == initProgram {
+		return c.startRecommended(ctx, binary, slices.Concat(settings, o.settings))
+	}
+	port, err := ports.FreeRun(playgroundPorts)
+	if err != nil {
+		return err
 	}
 	if c.program == playgroundProgram {
 		return c.startPlayground(ctx, binary, port, slices.Concat([]string{noFilePassing}, settings, o.settings))
@@ -95,32 +98,26 @@ func (c *deployment) startPlayground(ctx context.Context, binary string, port in
 	if c.platform {
 		return c.createPlatformTenants(ctx)
 	}
-	if c.secure {
-		return c.createTenant(ctx, binary)
+	if !c.secure {
+		return nil
 	}
-	return nil
-}
-
-// createTenant makes the load's user the super user of a tenant.
-func (c *deployment) createTenant(ctx context.Context, binary string) error {
 	secrets, err := playground.ReadSecrets(c.dir)
 	if err != nil {
 		return err
 	}
-	pki := certificatesIn(c.dir)
+	return c.createTenant(ctx, binary, c.admins["gateway-1"], tenantListener, certificatesIn(c.dir), secrets.Passwords[user])
+}
+
+// createTenant makes the load's user the super user of a tenant, through a gateway's admin port.
+func (c *deployment) createTenant(ctx context.Context, binary, admin, listener string, pki certs.Dir, password string) (err error) {
 	c.adminTLS, err = tlsConfig(pki, pki.Role(mtls.Admin))
 	if err != nil {
 		return err
 	}
 	command := func(args ...string) error {
-		out, err := exec.CommandContext(ctx, binary, slices.Concat(args,
-			[]string{"--admin", c.admins["gateway-1"], "--keystore", pki.Role(mtls.Admin), "--truststore", pki.CA()})...).CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("chancery %s: %w: %s", strings.Join(args, " "), err, out)
-		}
-		return nil
+		return runCommand(ctx, binary, append(args, "--admin", admin, "--keystore", pki.Role(mtls.Admin), "--truststore", pki.CA())...)
 	}
-	args := []string{"tenants", "create", tenant, "listeners=" + tenantListener, "principals=User:" + user, "super.users=User:" + user}
+	args := []string{"tenants", "create", tenant, "listeners=" + listener, "principals=User:" + user, "super.users=User:" + user}
 	if c.quota {
 		args = append(args, fmt.Sprint("produce.byte.rate=", quotaBytesPerSecond), fmt.Sprint("fetch.byte.rate=", quotaBytesPerSecond),
 			fmt.Sprint("request.rate=", quotaRequestsPerSecond))
@@ -132,5 +129,5 @@ func (c *deployment) createTenant(ctx context.Context, binary string) error {
 	if err := command("policies", "remove", "flush.messages", "--tenant", tenant); err != nil {
 		return err
 	}
-	return c.logInWith(pki, secrets.Passwords[user])
+	return c.logInWith(pki, password)
 }

@@ -26,6 +26,9 @@ type deployment struct {
 	shape
 	target
 	pids []int
+	// machines has the machine that each of them stands on, if the shape has several. balancer is the pid of HAProxy, or 0.
+	machines map[int]string
+	balancer int
 	// admins are the admin addresses of Chancery's processes by name. adminTLS is nil for an open cluster.
 	admins   map[string]string
 	adminTLS *tls.Config
@@ -43,6 +46,15 @@ func (c *deployment) spawn(server *exec.Cmd) error {
 	}
 	c.servers = append(c.servers, server)
 	c.pids = append(c.pids, server.Process.Pid)
+	return nil
+}
+
+// spawnOn is spawn for a shape with machines.
+func (c *deployment) spawnOn(machine string, server *exec.Cmd) error {
+	if err := c.spawn(server); err != nil {
+		return err
+	}
+	c.machines[server.Process.Pid] = machine
 	return nil
 }
 

@@ -3,17 +3,21 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 )
 
 const (
-	pacedWork      = "end to end at 2,000 records a second, 1 KiB each"
-	idleWork       = "idle"
-	tailWork       = "fan-out of 8 MiB/s, groups: 10"
-	oldRecordsWork = "fetch of old records"
-	loneWork       = "end to end at 200 records a second, each alone"
+	pacedWork       = "end to end at 2,000 records a second, 1 KiB each"
+	idleWork        = "idle"
+	tailWork        = "fan-out of 8 MiB/s, groups: 10"
+	oldRecordsWork  = "fetch of old records"
+	loneWork        = "end to end at 200 records a second, each alone"
+	moderateWork    = "end to end at 18 MiB/s, one group"
+	fullLoadWork    = "end to end at full speed, one group"
+	threeGroupsWork = "end to end at 12 MiB/s, three groups"
 
 	releasedProduction = productionShape + releaseSuffix
 )
@@ -34,12 +38,13 @@ func headline() []trial {
 	lone := clientLoad{topic: "bench-lone", bytesPerSecond: 200 << 10, recordBytes: 1 << 10}
 	oneNodeTLS := []string{splitTLSShape, splitTLSShape + releaseSuffix, kafkaTLSShape}
 	oneNode := []string{splitShape, splitShape + releaseSuffix, kafkaShape}
-	threeNodes := []string{productionShape, releasedProduction, productionKafkaShape}
+	machines := []string{productionShape, joinedShape, releasedProduction, productionKafkaShape}
 	return []trial{
+		{productionWorks(), machines, saturatingSettings()},
+		{named(bulkWork), []string{productionFloorShape, productionShape, releasedProduction}, saturatingSettings()},
 		{named(bulkWork), append([]string{floorShape, allShape, allShape + releaseSuffix}, oneNode...), saturatingSettings()},
-		{named(bulkWork), append([]string{productionFloorShape}, threeNodes...), saturatingSettings()},
-		{named(smallWork), append([]string{productionFloorShape, noQuotaShape}, threeNodes...), saturatingSettings()},
-		{[]work{{name: pacedWork, run: paced.endToEnd}}, threeNodes, pacedSettings()},
+		{named(smallWork), append([]string{productionFloorShape, noQuotaShape}, machines...), saturatingSettings()},
+		{[]work{{name: pacedWork, run: paced.endToEnd}}, machines, pacedSettings()},
 		// Apache Kafka comes without a plugin for a store. Only a check of retention removes the local copies of the history.
 		{backfillWorks(), []string{tieredShape, tieredShape + releaseSuffix}, checkingRetention(5 * time.Second)},
 		{named(fanOutWork), oneNode, pacedSettings()},
@@ -60,6 +65,17 @@ func headline() []trial {
 		{platformWorks(), []string{platformShape, platformShape + releaseSuffix, kafkaShape}, pacedSettings()},
 		{[]work{idle()}, []string{allShape, allShape + releaseSuffix, productionShape, releasedProduction}, pacedSettings()},
 	}
+}
+
+// productionWorks share their clusters, so the first one warms Apache Kafka up for all.
+func productionWorks() []work {
+	grouped := func(name string, mibPerSecond, groups int) work {
+		l := clientLoad{topic: fmt.Sprint("bench-groups-", groups), bytesPerSecond: mibPerSecond << 20, recordBytes: 64 << 10, groups: groups}
+		return work{name: name, prepare: produceLoad{topic: l.topic}.prepare, run: l.endToEnd, warmUp: joinTime}
+	}
+	moderate := grouped(moderateWork, 18, 1)
+	moderate.jvmWarmUp = 3 * time.Minute
+	return []work{moderate, grouped(threeGroupsWork, 12, 3), grouped(fullLoadWork, 0, 1), oldRecords()}
 }
 
 // oldRecords reads a topic for so long after it was filled that the records are checked for damage.

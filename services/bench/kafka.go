@@ -36,18 +36,17 @@ super.users=User:node;User:%s`
 
 const kafkaWithoutSecurity = "listener.security.protocol.map=CLIENT:PLAINTEXT,BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT"
 
-// kafkaProperties are those of a node, counted from 0. The first is also the only controller, as the playgrounds have one.
+// kafkaProperties are those of a node, counted from 0. Each is a controller too, as each of init's three machines has one.
 func kafkaProperties(node, nodes, firstPort int, dir string) []string {
 	address := func(node, listener int) string { return hostPort(loopback, firstPort+node*kafkaPorts+listener) }
-	roles := "broker"
-	listeners := "CLIENT://" + address(node, 0) + ",BROKER://" + address(node, 1)
-	if node == 0 {
-		roles += ",controller"
-		listeners += ",CONTROLLER://" + address(node, 2)
+	listeners := "CLIENT://" + address(node, 0) + ",BROKER://" + address(node, 1) + ",CONTROLLER://" + address(node, 2)
+	var voters []string
+	for voter := range nodes {
+		voters = append(voters, fmt.Sprint(voter+1, "@", address(voter, 2)))
 	}
 	return []string{
-		"process.roles=" + roles, fmt.Sprint("node.id=", node+1), "listeners=" + listeners, "log.dirs=" + dir,
-		"inter.broker.listener.name=BROKER", "controller.listener.names=CONTROLLER", "controller.quorum.voters=1@" + address(0, 2),
+		"process.roles=broker,controller", fmt.Sprint("node.id=", node+1), "listeners=" + listeners, "log.dirs=" + dir,
+		"inter.broker.listener.name=BROKER", "controller.listener.names=CONTROLLER", "controller.quorum.voters=" + strings.Join(voters, ","),
 		fmt.Sprint("offsets.topic.replication.factor=", nodes),
 		fmt.Sprint("transaction.state.log.replication.factor=", nodes), fmt.Sprint("transaction.state.log.min.isr=", min(nodes, 2)),
 		fmt.Sprint("share.coordinator.state.topic.replication.factor=", nodes), fmt.Sprint("share.coordinator.state.topic.min.isr=", min(nodes, 2)),
@@ -104,7 +103,7 @@ func (c *deployment) startKafka(ctx context.Context, o options, settings []strin
 	for node, file := range files {
 		server := java("kafka.Kafka", file)
 		server.Stderr = os.Stderr
-		if err := c.spawn(server); err != nil {
+		if err := c.spawnOn(file, server); err != nil {
 			return err
 		}
 		c.bootstrap = append(c.bootstrap, hostPort(loopback, port+node*kafkaPorts))

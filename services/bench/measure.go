@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"runtime"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/testkit/sockets"
 )
 
 const (
@@ -78,12 +81,44 @@ type reading struct {
 	usage
 	// clientCPUSeconds is this program's.
 	clientCPUSeconds float64
+	// balancerCPUSeconds is HAProxy's.
+	balancerCPUSeconds float64
 }
+
+// balancerStep names the row with the CPU of HAProxy, which is not in that of the servers.
+const balancerStep = "HAProxy"
 
 func read(c *deployment, t *tally) reading {
 	r := reading{at: time.Now(), bytes: t.bytes.Load(), requests: t.requests.Load(), usage: c.usage()}
 	r.clientCPUSeconds, _ = cpuSeconds(os.Getpid()) // Without the clock there are no figures of CPU at all.
+	if c.balancer != 0 {
+		r.balancerCPUSeconds, _ = cpuSeconds(c.balancer)
+	}
 	return r
+}
+
+// ofBalancer returns the reading with HAProxy in the place of the servers.
+func (r reading) ofBalancer() reading {
+	r.usage = usage{cpuSeconds: r.balancerCPUSeconds}
+	return r
+}
+
+// countCrossings returns a function that gives the bytes between the machines since this call, for each byte of the load.
+func countCrossings(ctx context.Context, c *deployment, t *tally) (finish func() (float64, error)) {
+	if len(c.machines) < 2 {
+		return func() (float64, error) { return math.NaN(), nil }
+	}
+	before, beforeErr := sockets.Read(ctx)
+	loadedBefore := t.bytes.Load()
+	return func() (float64, error) {
+		after, err := sockets.Read(ctx)
+		loaded := t.bytes.Load() - loadedBefore
+		if loaded == 0 {
+			return math.NaN(), nil
+		}
+		crossed := after.CrossedSince(before, func(_ string, pid int) string { return c.machines[pid] })
+		return float64(crossed) / float64(loaded), errors.Join(beforeErr, err)
+	}
 }
 
 // since gives the figures of the time between two readings, apart from latencies.
@@ -98,7 +133,7 @@ func (r reading) since(before reading) figures {
 	f[cores] = cpu / seconds
 	f[rssMiB] = r.rssMiB
 	f[privateMiB] = r.privateMiB
-	f[busyShare] = (cpu + r.clientCPUSeconds - before.clientCPUSeconds) / seconds / float64(runtime.NumCPU())
+	f[busyShare] = (cpu + r.clientCPUSeconds - before.clientCPUSeconds + r.balancerCPUSeconds - before.balancerCPUSeconds) / seconds / float64(runtime.NumCPU())
 	if requests > 0 {
 		f[cpuPerRequest] = cpu * 1e6 / requests
 	}
@@ -129,13 +164,19 @@ func measure(ctx context.Context, o options, c *deployment, w work, round int) (
 	}
 	o.measureTime = max(o.measureTime, w.leastTime)
 	profiled := c.profile(ctx, o, w.name, round)
+	crossings := countCrossings(ctx, c, &t)
 	t.counting.Store(true)
 	before := read(c, &t)
 	if err := o.goOn(ctx, o.measureTime, &t, done); err != nil {
 		return nil, err
 	}
-	f := read(c, &t).since(before)
+	after := read(c, &t)
+	f := after.since(before)
 	t.counting.Store(false)
+	f[betweenMachines], err = crossings()
+	if err != nil {
+		return nil, err
+	}
 	if w.countsAllocations {
 		f[allocationsPerRequest], err = c.allocationsPerRequest(ctx, &t, o.measureTime)
 	}
@@ -166,6 +207,13 @@ func measure(ctx context.Context, o options, c *deployment, w work, round int) (
 		f[p999] = quantile(t.latencies[step], 0.999)
 		rows = append(rows, row{cell{w.name, c.name, step}, round, f, cold})
 		f = noFigures() // Steps have only latencies.
+	}
+	if c.balancer != 0 {
+		own := after.ofBalancer().since(before.ofBalancer())
+		for _, cpu := range []figure{cores, cpuPerGiB, cpuPerRequest} {
+			f[cpu] = own[cpu]
+		}
+		rows = append(rows, row{cell{w.name, c.name, balancerStep}, round, f, false})
 	}
 	return rows, nil
 }

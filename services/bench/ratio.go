@@ -31,11 +31,21 @@ func headlineRatios() []ratio {
 	shapes := func(name string, f figure, work, of, to string) {
 		between(name+": "+of+" / "+to, f, cell{work: work, shape: of}, cell{work: work, shape: to})
 	}
+	for _, w := range productionWorks() {
+		for _, s := range []string{productionShape, joinedShape, releasedProduction} {
+			shapes(w.name+", CPU", cpuPerGiB, w.name, s, productionKafkaShape)
+			between(w.name+", CPU of HAProxy in "+s+" / "+productionKafkaShape, cpuPerGiB, cell{w.name, s, balancerStep}, cell{work: w.name, shape: productionKafkaShape})
+			if w.name == moderateWork || w.name == threeGroupsWork { // The others have queues, and Kafka sends no old records between machines.
+				shapes(w.name+", bytes between machines", betweenMachines, w.name, s, productionKafkaShape)
+				shapes(w.name+", p50", p50, w.name, s, productionKafkaShape)
+			}
+		}
+	}
 	shapes("bulk, CPU", cpuPerGiB, bulkWork, allShape, kafkaShape)
 	shapes("bulk, CPU", cpuPerGiB, bulkWork, splitShape, kafkaShape)
 	shapes("bulk, CPU", cpuPerGiB, bulkWork, allShape, allShape+releaseSuffix)
 	shapes("bulk, CPU", cpuPerGiB, bulkWork, splitShape, splitShape+releaseSuffix)
-	for _, base := range []string{productionFloorShape, productionKafkaShape, releasedProduction} {
+	for _, base := range []string{productionFloorShape, releasedProduction} {
 		shapes("bulk, CPU", cpuPerGiB, bulkWork, productionShape, base)
 	}
 	for _, base := range []string{productionFloorShape, noQuotaShape, productionKafkaShape, releasedProduction} {

@@ -23,6 +23,8 @@ const (
 	// cpuPerGiB is in seconds, and cpuPerRequest in microseconds.
 	cpuPerGiB
 	cpuPerRequest
+	// betweenMachines is the bytes that the servers send each other for each byte of the load.
+	betweenMachines
 	allocationsPerRequest
 	nodeFetchesPerSecond
 	rssMiB

@@ -15,6 +15,8 @@ type program int
 
 const (
 	playgroundProgram program = iota
+	// initProgram is the files of 'chancery init', with their HAProxy.
+	initProgram
 	allProgram
 	floorProgram
 	kafkaProgram
@@ -30,6 +32,8 @@ type shape struct {
 	secure bool
 	// quota gives the user and the tenant quotas that the load does not reach.
 	quota bool
+	// joined runs each gateway in its storage node's process.
+	joined bool
 	// tiered adds a tiering instance and a simulated store.
 	tiered bool
 	// minio puts MinIO in the place of that store.
@@ -49,8 +53,9 @@ const (
 	splitShape           = "split"
 	replicatedShape      = "replicated"
 	productionShape      = "production"
+	joinedShape          = "production-joined"
 	noQuotaShape         = "production-no-quota"
-	tieredShape          = "production-tiered"
+	tieredShape          = "tiered"
 	productionFloorShape = "production-floor"
 	grpcFloorShape       = "grpc-floor"
 	splitTLSShape        = "split-tls"
@@ -72,8 +77,9 @@ func shapes() []shape {
 		{name: allShape, program: allProgram, nodes: 1},
 		{name: splitShape, nodes: 1},
 		{name: replicatedShape, nodes: 3},
-		{name: productionShape, nodes: 3, secure: true, quota: true},
-		{name: noQuotaShape, nodes: 3, secure: true},
+		{name: productionShape, program: initProgram, nodes: 3, secure: true, quota: true},
+		{name: joinedShape, program: initProgram, nodes: 3, secure: true, quota: true, joined: true},
+		{name: noQuotaShape, program: initProgram, nodes: 3, secure: true},
 		{name: tieredShape, nodes: 3, secure: true, quota: true, tiered: true},
 		{name: productionFloorShape, program: floorProgram, nodes: floorReplicas, secure: true},
 		{name: grpcFloorShape, program: floorProgram, nodes: 1},
@@ -87,7 +93,7 @@ func shapes() []shape {
 	}
 }
 
-func (s shape) isChancery() bool { return s.program == playgroundProgram || s.program == allProgram }
+func (s shape) isChancery() bool { return s.program != floorProgram && !s.isKafka() }
 
 func (s shape) isKafka() bool { return s.program == kafkaProgram }
 
@@ -162,7 +168,7 @@ func (s shape) start(ctx context.Context, o options, parent string, settings []s
 	if err != nil {
 		return nil, err
 	}
-	c := &deployment{shape: s, dir: dir}
+	c := &deployment{shape: s, dir: dir, machines: map[int]string{}}
 	if s.nodes > 1 {
 		settings = append([]string{fmt.Sprint("default.replication.factor=", s.nodes), "min.insync.replicas=2"}, settings...)
 	}

@@ -21,7 +21,7 @@ func columns() []column {
 		{mibPerSecond, "MiB/s", true}, {requestsPerSecond, "requests/s", true}, {p50, "p50 ms", true}, {p99, "p99 ms", true},
 		{p999, "p99.9 ms", true}, {cores, "cores", true},
 		{cpuPerGiB, "CPU s/GiB", true}, {cpuPerRequest, "CPU µs/request", true}, {allocationsPerRequest, "allocations/request", true},
-		{nodeFetchesPerSecond, "fetches/s at the node", true},
+		{betweenMachines, "bytes between machines", true}, {nodeFetchesPerSecond, "fetches/s at the node", true},
 		{rssMiB, "RSS MiB", false}, {privateMiB, "private MiB", false},
 	}
 }
@@ -59,7 +59,9 @@ func printTable(out io.Writer, rows []row, cells []cell) {
 	for _, c := range cells {
 		name := c.shape
 		rounds := 0
-		if c.step != "" {
+		if c.step == balancerStep {
+			name = "  and its " + c.step
+		} else if c.step != "" {
 			name = "  of which " + c.step
 		}
 		line = []string{name}

@@ -41,7 +41,7 @@ func warmUp(ctx context.Context, o options, c *deployment, w work, round int, t 
 		}
 	}
 	if o.warmsJVM(c, round) {
-		cold, err = warmJVM(ctx, o.firstWarmUp, c, t, done)
+		cold, err = warmJVM(ctx, max(o.firstWarmUp, w.jvmWarmUp), c, t, done)
 		if err != nil {
 			return false, err
 		}

@@ -24,6 +24,8 @@ type work struct {
 	cleanUp func(ctx context.Context, c *deployment) error
 	// warmUp is the least that the work needs, whatever --warm-up says.
 	warmUp time.Duration
+	// jvmWarmUp is the same for --jvm-warm-up, unless that is 0.
+	jvmWarmUp time.Duration
 	// leastTime is how long it is measured even if --time is shorter.
 	leastTime time.Duration
 	// These read the servers' metrics, which costs them CPU.

@@ -134,5 +134,5 @@ func (c *threeZones) crossings(t testing.TB, work func() (bytes int64)) float64 
 	}
 	before := readSockets(t)
 	bytes := work()
-	return float64(readSockets(t).crossedSince(before, zoneOfPID)) / float64(bytes)
+	return float64(crossedSince(t, before, zoneOfPID)) / float64(bytes)
 }

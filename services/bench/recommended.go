@@ -1,0 +1,178 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"chancery.example/chancery.git/services/access/mtls/certs"
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/operations/clusterdir/plan"
+	"chancery.example/chancery.git/services/testkit/ports"
+)
+
+// This file runs the cluster that 'chancery init' writes, with its HAProxy. Each machine is an address on the loopback interface, so the
+// files keep their ports, and only their paths change.
+
+const (
+	// The listener of init's gateways for tenants.
+	initTenantListener, initTenantPort = "TENANTS", 9098
+	// firstMachineUser and the next ids own the machines' processes, so that a storage node passes files only within its machine.
+	firstMachineUser = 60001
+)
+
+func (c *deployment) startRecommended(ctx context.Context, binary string, settings []string) error {
+	// No other cluster has this port, so its two bytes make a network that none has either.
+	unique, err := ports.FreeRun(1)
+	if err != nil {
+		return err
+	}
+	network := fmt.Sprintf("127.%d.%d.", unique/256, unique%256)
+	balancer := network + "10"
+	hosts := []string{network + "11", network + "12", network + "13"}
+	folder := filepath.Join(c.dir, "cluster")
+	if err := c.writeFolder(ctx, binary, folder, balancer, hosts, settings); err != nil {
+		return err
+	}
+	// The machines' users may be unable to reach the binary where it is.
+	shared := filepath.Join(c.dir, "chancery")
+	if err := errors.Join(runCommand(ctx, "cp", binary, shared), os.Chmod(c.dir, 0o755), os.Chmod(filepath.Dir(c.dir), 0o755)); err != nil {
+		return err
+	}
+	gateways, err := c.startMachines(ctx, shared, folder, hosts)
+	if err != nil {
+		return err
+	}
+	// A client that came before a gateway would stay with another one.
+	for _, admin := range gateways {
+		if err := await(ctx, "the gateway at "+admin, func(ctx context.Context) error {
+			_, err := c.getAdmin(ctx, admin+"/readyz", time.Second)
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	if err := c.startHAProxy(ctx, folder, balancer); err != nil {
+		return err
+	}
+	const password = "the password of the load"
+	setPassword := exec.CommandContext(ctx, binary, "users", "set", user, "--command-config", filepath.Join(folder, plan.ClientFile))
+	setPassword.Stdin = strings.NewReader(password)
+	if out, err := setPassword.CombinedOutput(); err != nil {
+		return fmt.Errorf("create the user: %w: %s", err, out)
+	}
+	c.bootstrap = []string{hostPort(balancer, initTenantPort)}
+	return c.createTenant(ctx, binary, gateways[0], initTenantListener, certs.Dir(filepath.Dir(filepath.Join(folder, plan.CAFile))), password)
+}
+
+func (c *deployment) writeFolder(ctx context.Context, binary, folder, balancer string, hosts, settings []string) error {
+	// The first two only shorten the end, when all processes stop.
+	settings = append([]string{"shutdown.delay.ms=0", "controlled.shutdown.enable=false", "proxy.protocol.sources=" + balancer}, settings...)
+	if os.Geteuid() != 0 { // All machines then have one user.
+		settings = append(settings, noFilePassing)
+	}
+	args := slices.Concat([]string{"init", "--dir", folder, "--machines", strings.Join(hosts, ","), "--address", balancer}, setFlags(settings))
+	if err := runCommand(ctx, binary, args...); err != nil || !c.joined {
+		return err
+	}
+	err := rewrite(filepath.Join(folder, plan.ClusterFile), func(text string) string {
+		return regexp.MustCompile(`(?m)^  - host: .*\n`).ReplaceAllString(text, "$0    joined: true\n")
+	})
+	if err != nil {
+		return err
+	}
+	return runCommand(ctx, binary, "init", "--dir", folder)
+}
+
+// startMachines starts a process for each file that is not a joined gateway's, and returns the addresses of the gateways' admin ports.
+// The controllers come first, so that they stop last.
+func (c *deployment) startMachines(ctx context.Context, binary, folder string, hosts []string) (gateways []string, _ error) {
+	var processes []plan.Process
+	for i, host := range hosts {
+		home := filepath.Join(c.dir, host)
+		if err := os.Rename(filepath.Join(folder, host), home); err != nil {
+			return nil, err
+		}
+		for _, p := range plan.Units(host) {
+			err := rewrite(filepath.Join(c.dir, p.File()), func(text string) string { return string(plan.Relocate([]byte(text), home)) })
+			if err == nil {
+				processes = append(processes, p)
+			} else if !errors.Is(err, os.ErrNotExist) {
+				return nil, err
+			}
+		}
+		if os.Geteuid() == 0 {
+			if err := runCommand(ctx, "chown", "-R", fmt.Sprint(firstMachineUser+i), home); err != nil {
+				return nil, err
+			}
+		}
+	}
+	c.admins = map[string]string{}
+	for _, p := range slices.Concat(lists.Filter(processes, plan.Process.IsController), slices.DeleteFunc(processes, plan.Process.IsController)) {
+		if p.IsGateway() {
+			gateways = append(gateways, p.AdminAddress())
+		}
+		if p.IsGateway() && c.joined {
+			continue
+		}
+		machine := slices.Index(hosts, p.Host)
+		server := exec.Command(binary, p.Service, "--config", filepath.Join(c.dir, p.File()), "--set", "log.level=error")
+		server.Dir = filepath.Join(c.dir, p.Host)
+		server.Stderr = os.Stderr
+		if os.Geteuid() == 0 {
+			id := uint32(firstMachineUser + machine)
+			server.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: id, Gid: id}}
+		}
+		if err := c.spawnOn(p.Host, server); err != nil {
+			return nil, err
+		}
+		c.admins[fmt.Sprint(p.Service, "-", machine+1)] = p.AdminAddress()
+	}
+	return gateways, nil
+}
+
+// startHAProxy runs the folder's file as this user, without a log, and with the balancer's address as that of its connections.
+func (c *deployment) startHAProxy(ctx context.Context, folder, balancer string) error {
+	config := filepath.Join(folder, "haproxy.cfg")
+	err := rewrite(config, func(text string) string {
+		text = regexp.MustCompile(`(?m)^  (user|group|log|option tcplog).*\n`).ReplaceAllString(text, "")
+		return strings.Replace(text, "\ndefaults\n", "\ndefaults\n  source "+balancer+"\n", 1)
+	})
+	if err != nil {
+		return err
+	}
+	server := exec.CommandContext(ctx, "haproxy", "-q", "-db", "-f", config)
+	server.Stderr = os.Stderr
+	if err := server.Start(); err != nil {
+		return err
+	}
+	c.balancer = server.Process.Pid
+	c.cleanUps = append(c.cleanUps, func() {
+		_ = server.Process.Kill() // It may have ended, which has failed the load.
+		_ = server.Wait()
+	})
+	return nil
+}
+
+func rewrite(path string, change func(string) string) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, []byte(change(string(data))), 0o600)
+}
+
+func runCommand(ctx context.Context, program string, args ...string) error {
+	if out, err := exec.CommandContext(ctx, program, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %s: %w: %s", filepath.Base(program), strings.Join(args, " "), err, out)
+	}
+	return nil
+}
