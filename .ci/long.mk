@@ -38,7 +38,7 @@ faults: faults-1 faults-2 faults-3 faults-4 faults-pools faults-links-forth faul
 ROUNDS ?= 25
 faults-%: build s3-server ## the part of faults with ROUNDS rounds from one seed, from 1 to 4
 	CHANCERY_E2E_ROUNDS=$(ROUNDS) CHANCERY_E2E_SEED=$$(($(CHOSEN_SEED) + $*)) \
-		$(CLUSTER_TEST) -v -timeout $(OPEN_TIMEOUT) -run '^Test(FaultsInCI|ShareFaults)$$' ./services/e2e
+		$(CLUSTER_TEST) -v -timeout $(OPEN_TIMEOUT) -run '^Test(FaultsInCI|ShareFaults|FaultsOfJoinedMachines)$$' ./services/e2e
 
 faults-pools: build s3-server ## the part of faults with pools
 	CHANCERY_E2E_ROUNDS=3 $(CLUSTER_TEST) -v -run '^Test(AFailureStaysInItsPool|ATenantMovesToAPoolAndBackInCI)$$' ./services/e2e

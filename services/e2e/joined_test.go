@@ -41,9 +41,9 @@ func TestFaultsOfJoinedMachines(t *testing.T) {
 		name         string
 		strike, mend func(string)
 	}{{"kill", p.Kill, p.Start}, {"pause", p.Pause, p.Resume}, {"stop", p.Stop, p.Start}}
-	for round := range testkit.NumberFromEnv(t, "CHANCERY_E2E_ROUNDS", len(faults)) {
-		fault := faults[round%len(faults)]
-		node, gateway := joinedNames((round+round/len(faults))%3 + 1)
+	seed := testkit.NumberFromEnv(t, "CHANCERY_E2E_SEED", 1)
+	for round, fault := range faults {
+		node, gateway := joinedNames((seed+round)%3 + 1)
 		fault.strike(node)
 		l.awaitProgress("the " + fault.name + " of " + node)
 		w.awaitProgress("the " + fault.name + " of " + node)
