@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
-	"sync"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
@@ -21,10 +21,8 @@ type jsonSchema struct {
 	root *jsonschema.Schema
 	// title is the text's. Up to draft 7, root has nothing that stands beside a $ref.
 	title string
-	// A guarded schema checks one record at a time, because the library cannot tell its hooks whose steps they count.
-	guarded bool
-	mu      sync.Mutex
-	steps   int
+	// guarded is nil for a schema without references, whose checks need no count of their steps.
+	guarded *guardedCopies
 }
 
 func (s *Schema) parseJSON(source Source) error {
@@ -49,9 +47,11 @@ func (s *Schema) parseJSON(source Source) error {
 	s.key = marshal(respellNumbers(tree, byValue))
 
 	// A schema that is valid by the specification means what that says. Only the others are relaxed.
-	root, err := compileJSON(source, unmarshalSchema)
+	compile := func() (*jsonschema.Schema, error) { return compileJSON(source, unmarshalSchema) }
+	root, err := compile()
 	if err != nil {
-		root, err = compileJSON(source, newRelaxer(texts).read)
+		compile = func() (*jsonschema.Schema, error) { return compileJSON(source, newRelaxer(texts).read) }
+		root, err = compile()
 	}
 	if err != nil {
 		return err
@@ -59,10 +59,8 @@ func (s *Schema) parseJSON(source Source) error {
 	j := &jsonSchema{root: root}
 	keywords, _ := tree.(map[string]any)
 	j.title, _ = keywords["title"].(string)
-	reachable := reachableFrom(root)
-	j.guard(reachable)
-	for _, inner := range reachable {
-		settlePatternProperties(inner)
+	if first := adapt(root); first != nil {
+		j.guarded = &guardedCopies{first: first, compile: compile, compileSteps: compileSteps(schemas, len(texts))}
 	}
 	s.parsed = j
 	return nil
@@ -81,6 +79,18 @@ func compileJSON(source Source, read func(text string) (any, error)) (*jsonschem
 		return nil, err
 	}
 	return compiler.Compile(jsonRoot)
+}
+
+// adapt makes a compiled schema ready for checks. It returns nil if the schema has no references, and so needs no guard.
+func adapt(root *jsonschema.Schema) (guarded *guardedSchema) {
+	reachable := reachableFrom(root)
+	if slices.ContainsFunc(reachable, hasReference) {
+		guarded = guard(root, reachable)
+	}
+	for _, inner := range reachable {
+		settlePatternProperties(inner)
+	}
+	return guarded
 }
 
 // referenceLoader serves a schema's references, and nothing from files or the network.
@@ -125,14 +135,10 @@ func (j *jsonSchema) check(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if j.guarded {
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		j.steps = (minJSONSteps + jsonStepsPerByte*len(payload)) / (1 + levels/levelsPerStep)
-	}
-	err = j.root.Validate(value)
-	if j.steps < 0 {
-		return errTooManySteps
+	if j.guarded != nil {
+		err = j.guarded.validate(value, len(payload), levels)
+	} else {
+		err = j.root.Validate(value)
 	}
 	if failure, ok := errors.AsType[*jsonschema.ValidationError](err); ok {
 		failure = deepestCause(failure)

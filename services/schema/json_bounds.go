@@ -91,22 +91,43 @@ func subschemas(s *jsonschema.Schema) []*jsonschema.Schema {
 	return inner
 }
 
-// guard is for a schema with references. The library follows each branch of a union to the end, even one that has failed, so the time
-// can double with each level of a record. A format is checked first, and so can count the steps and end a branch by its constants.
-func (j *jsonSchema) guard(reachable []*jsonschema.Schema) {
-	for _, s := range reachable {
-		j.guarded = j.guarded || s.Ref != nil || s.RecursiveRef != nil || s.DynamicRef != nil
-	}
-	for _, s := range reachable {
-		if j.guarded && s.Format == nil {
-			s.Format = &jsonschema.Format{Validate: func(value any) error { return j.step(s, value) }}
-		}
-	}
+func hasReference(s *jsonschema.Schema) bool {
+	return s.Ref != nil || s.RecursiveRef != nil || s.DynamicRef != nil
 }
 
-func (j *jsonSchema) step(s *jsonschema.Schema, value any) error {
-	j.steps--
-	if j.steps < 0 {
+// guardedSchema checks one record at a time, because the library cannot tell its hooks whose steps they count.
+type guardedSchema struct {
+	root *jsonschema.Schema
+	// steps are what the current check has left.
+	steps int
+}
+
+// guard is for a schema with references. The library follows each branch of a union to the end, even one that has failed, so the time
+// can double with each level of a record. A format is checked first, and so can count the steps and end a branch by its constants.
+func guard(root *jsonschema.Schema, reachable []*jsonschema.Schema) *guardedSchema {
+	g := &guardedSchema{root: root}
+	for _, s := range reachable {
+		if s.Format == nil {
+			s.Format = &jsonschema.Format{Validate: func(value any) error { return g.step(s, value) }}
+		}
+	}
+	return g
+}
+
+// validate checks the value of a record that has so many bytes and levels, and returns the steps that it took.
+func (g *guardedSchema) validate(value any, bytes, levels int) (steps int, _ error) {
+	limit := (minJSONSteps + jsonStepsPerByte*bytes) / (1 + levels/levelsPerStep)
+	g.steps = limit
+	err := g.root.Validate(value)
+	if g.steps < 0 {
+		return limit, errTooManySteps
+	}
+	return limit - g.steps, err
+}
+
+func (g *guardedSchema) step(s *jsonschema.Schema, value any) error {
+	g.steps--
+	if g.steps < 0 {
 		return errTooManySteps
 	}
 	object, _ := value.(map[string]any)

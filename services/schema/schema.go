@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -212,28 +211,6 @@ func checkNesting(text string, limit int) error {
 		text = text[at[1]:]
 	}
 	return fmt.Errorf("%w: brackets are nested more than %d deep", ErrLimit, limit)
-}
-
-// Unmarshal reads one value of JSON. It keeps numbers exact: 64-bit ids do not survive as floats.
-func Unmarshal(text string) (value any, err error) {
-	if !utf8.ValidString(text) {
-		return nil, errors.New("expected JSON, and this is not UTF-8")
-	}
-	decoder := json.NewDecoder(strings.NewReader(text))
-	decoder.UseNumber()
-	// The end of a text is no end of a connection, so those errors are not wrapped.
-	switch err := decoder.Decode(&value); {
-	case errors.Is(err, io.EOF):
-		return nil, errors.New("expected JSON, and this is empty")
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		return nil, errors.New("expected JSON: it ends before its last bracket or quote")
-	case err != nil:
-		return nil, fmt.Errorf("expected JSON: %w", err)
-	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("expected JSON: more follows the first value")
-	}
-	return value, nil
 }
 
 func unmarshalSchema(text string) (any, error) {
