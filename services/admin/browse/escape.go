@@ -1,6 +1,7 @@
 package browse
 
 import (
+	"encoding/binary"
 	"fmt"
 	"strconv"
 	"strings"
@@ -18,9 +19,24 @@ func hidden(r rune) bool {
 	return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp) && !unicode.Is(unicode.Join_Control, r)
 }
 
+// PrintablePrefix counts the leading bytes that are printable ASCII. Those need no escape, and take one column each.
+func PrintablePrefix(b []byte) (n int) {
+	const ones, highBits = 0x0101010101010101, 0x8080808080808080
+	// Eight bytes are tested at once. A byte below the space gets its high bit by the subtraction, and DEL by the addition.
+	for ; n+8 <= len(b); n += 8 {
+		if word := binary.LittleEndian.Uint64(b[n:]); (word|(word-' '*ones)|(word+ones))&highBits != 0 {
+			break
+		}
+	}
+	for n < len(b) && ' ' <= b[n] && b[n] < unicode.MaxASCII {
+		n++
+	}
+	return n
+}
+
 // Escape makes text safe to show on one line: control, bidi and invisible characters and invalid bytes become Go escapes.
 func Escape(text string) string {
-	if utf8.ValidString(text) && !strings.ContainsFunc(text, hidden) {
+	if rest := text[PrintablePrefix([]byte(text)):]; utf8.ValidString(rest) && !strings.ContainsFunc(rest, hidden) {
 		return text
 	}
 	var b strings.Builder
@@ -39,9 +55,9 @@ func Escape(text string) string {
 // AppendSafeJSON appends JSON with the same characters escaped in JSON's own way, so it keeps its meaning.
 func AppendSafeJSON(dst, encoded []byte) []byte {
 	start := 0
-	for i := 0; i < len(encoded); {
+	for i := PrintablePrefix(encoded); i < len(encoded); {
 		if encoded[i] < unicode.MaxASCII {
-			i++
+			i += max(1, PrintablePrefix(encoded[i:]))
 			continue
 		}
 		r, size := utf8.DecodeRune(encoded[i:])

@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/base/lists"
@@ -30,6 +32,10 @@ const (
 type Filter struct {
 	program cel.Program
 	text    string
+	// loops is set if the expression has a macro such as all or exists. CEL notices an interrupt only in those.
+	loops bool
+	// keyMembers and valueMembers are the only members of an object that the expression can see, or nil for all.
+	keyMembers, valueMembers map[string]bool
 }
 
 // NewFilter returns a filter for records that satisfy a CEL expression and contain a text, in any case, in their key, value or
@@ -52,7 +58,7 @@ func NewFilter(expression, text string) (*Filter, error) {
 	if err != nil {
 		return nil, err
 	}
-	ast, issues := env.Compile(expression)
+	checked, issues := env.Compile(expression)
 	if issues.Err() != nil {
 		first := issues.Errors()[0]
 		message := first.Message
@@ -61,10 +67,14 @@ func NewFilter(expression, text string) (*Filter, error) {
 		}
 		return nil, fmt.Errorf("filter, column %d: %s", first.Location.Column()+1, message)
 	}
-	if t := ast.OutputType(); !t.IsAssignableType(cel.BoolType) {
+	if t := checked.OutputType(); !t.IsAssignableType(cel.BoolType) {
 		return nil, fmt.Errorf("the filter is of type %s: expected a condition, such as record.value.amount > 100", t)
 	}
-	f.program, err = env.Program(ast, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(maxFilterCost), cel.InterruptCheckFrequency(100),
+	root := ast.NavigateAST(checked.NativeRep())
+	f.loops = len(ast.MatchDescendants(root, ast.KindMatcher(ast.ComprehensionKind))) > 0
+	f.keyMembers = selectedMembers(root, "record.key")
+	f.valueMembers = selectedMembers(root, "record.value")
+	f.program, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(maxFilterCost), cel.InterruptCheckFrequency(100),
 		cel.CustomDecoratorV2(boundMatches))
 	if err != nil {
 		return nil, fmt.Errorf("filter: %w", err)
@@ -100,11 +110,22 @@ func (f *Filter) match(ctx context.Context, r *Record) (bool, error) {
 	if f == nil || f.program == nil {
 		return true, nil
 	}
-	result, _, err := f.program.ContextEval(ctx, &activation{ctx: ctx, record: r, resolved: map[string]any{}})
+	result, err := f.evaluate(ctx, r)
 	if _, ok := result.(types.Bool); err == nil && !ok {
 		err = fmt.Errorf("the result is of type %s, not true or false", result.Type().TypeName())
 	}
 	return result == types.True, err
+}
+
+// evaluate gives CEL the context only if that has an effect, because CEL derives another from it for each record.
+func (f *Filter) evaluate(ctx context.Context, r *Record) (result ref.Val, err error) {
+	fields := &activation{ctx: ctx, filter: f, record: r}
+	if f.loops {
+		result, _, err = f.program.ContextEval(ctx, fields)
+	} else {
+		result, _, err = f.program.Eval(fields)
+	}
+	return result, err
 }
 
 func (f *Filter) contains(ctx context.Context, r *Record) bool {
@@ -115,7 +136,7 @@ func (f *Filter) contains(ctx context.Context, r *Record) bool {
 		return true
 	}
 	decoded := func(d Decoded) bool { return d.Format != Hex && in(d.Text) }
-	return r.decodes() && (decoded(r.DecodedKey(ctx)) || decoded(r.DecodedValue(ctx)))
+	return r.Decodes() && (decoded(r.DecodedKey(ctx)) || decoded(r.DecodedValue(ctx)))
 }
 
 // inJSONStrings searches what the strings of JSON mean: many encoders write ü as \u00fc, or / as \/.
@@ -133,18 +154,26 @@ func (f *Filter) inJSONStrings(text string) bool {
 // activation decodes only the fields that an expression reads.
 type activation struct {
 	ctx      context.Context
+	filter   *Filter
 	record   *Record
-	resolved map[string]any
+	resolved []resolvedField
+}
+
+type resolvedField struct {
+	name  string
+	value any
 }
 
 func (*activation) Parent() cel.Activation { return nil }
 
 func (a *activation) ResolveName(name string) (any, bool) {
-	value, ok := a.resolved[name]
-	if !ok {
-		value = a.resolve(name)
-		a.resolved[name] = value
+	for _, field := range a.resolved {
+		if field.name == name {
+			return field.value, field.value != nil
+		}
 	}
+	value := a.resolve(name)
+	a.resolved = append(a.resolved, resolvedField{name, value})
 	return value, value != nil
 }
 
@@ -153,9 +182,9 @@ func (a *activation) resolve(name string) any {
 	case contextName:
 		return a.ctx
 	case "record.key":
-		return celValue(r.DecodedKey(a.ctx), r.Key)
+		return a.celValue(KeyPart, r.DecodedKey, a.filter.keyMembers)
 	case "record.value":
-		return celValue(r.DecodedValue(a.ctx), r.Value)
+		return a.celValue(ValuePart, r.DecodedValue, a.filter.valueMembers)
 	case "record.key_text":
 		return r.DecodedKey(a.ctx).Text
 	case "record.value_text":
@@ -182,14 +211,21 @@ func (a *activation) resolve(name string) any {
 	return nil
 }
 
-func celValue(d Decoded, raw []byte) any {
-	switch d.Format {
+func (a *activation) celValue(part Part, decode func(context.Context) Decoded, members map[string]bool) any {
+	raw := *part.Of(a.record.Record)
+	// Decoding would parse plain JSON only to find out that it is JSON.
+	if opensBracket(raw) && a.record.isPlain(part) {
+		if value, err := schema.UnmarshalMembers(string(raw), members); err == nil {
+			return value
+		}
+	}
+	switch d := decode(a.ctx); d.Format {
 	case Text, UUID:
 		return d.Text
 	case Hex:
 		return raw
 	default:
-		value, err := schema.Unmarshal(d.Text)
+		value, err := schema.UnmarshalMembers(d.Text, members)
 		if err != nil || value == nil {
 			return types.NullValue
 		}

@@ -14,9 +14,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
+func (r *Record) mayBeInternal() bool { return strings.HasPrefix(r.Topic, "__") }
+
 // decodeInternal decodes key and value together if the record is a known one of an internal topic.
 func (r *Record) decodeInternal() bool {
-	if !strings.HasPrefix(r.Topic, "__") {
+	if !r.mayBeInternal() {
 		return false
 	}
 	key, value, ok := internalRecord(r.Topic, r.Key, r.Value)

@@ -39,7 +39,7 @@ func (r *Record) AppendJSON(ctx context.Context, dst []byte) []byte {
 	if r.Transaction != Committed {
 		dst = appendString(append(dst, `,"transaction":`...), string(r.Transaction))
 	}
-	if r.decodes() {
+	if r.Decodes() {
 		dst = appendDecoded(dst, `,"decoded_key":`, r.DecodedKey(ctx))
 		dst = appendDecoded(dst, `,"decoded_value":`, r.DecodedValue(ctx))
 	}
@@ -112,25 +112,42 @@ func ParseJSON(line []byte) (*kgo.Record, error) {
 	if FromKcat(line) {
 		return parseKcat(line)
 	}
-	type missing struct{}
-	var j struct {
-		Topic             string
-		Transaction       Outcome
-		Partition         *int32
-		Offset, Timestamp *int64
-		Key, Value        any
-		Headers           []struct{ Key, Value any }
-		DecodedKey        json.RawMessage `json:"decoded_key"`
-		DecodedValue      json.RawMessage `json:"decoded_value"`
+	j, ok := usualFields(line)
+	if ok {
+		return j.record()
 	}
-	// This tells a line without a value from one whose value is null.
-	j.Value = missing{}
+	j, err := decodeFields(line)
+	if err != nil {
+		return nil, err
+	}
+	return j.record()
+}
+
+// jsonFields are the fields of a line. Keys and values are in a form that parseBytes takes.
+type jsonFields struct {
+	Topic             string
+	Transaction       Outcome
+	Partition         *int32
+	Offset, Timestamp *int64
+	Key, Value        any
+	Headers           []jsonHeader
+	DecodedKey        json.RawMessage `json:"decoded_key"`
+	DecodedValue      json.RawMessage `json:"decoded_value"`
+}
+
+type jsonHeader struct{ Key, Value any }
+
+// missingValue tells a line without a value from one whose value is null.
+type missingValue struct{}
+
+func decodeFields(line []byte) (*jsonFields, error) {
 	if !utf8.Valid(line) {
 		return nil, errors.New(`not UTF-8: write other bytes as {"base64": "..."}`)
 	}
+	j := &jsonFields{Value: missingValue{}}
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()
-	err := d.Decode(&j)
+	err := d.Decode(j)
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		field := strings.ToLower(wrong.Field)
 		if field == "partition" || field == "offset" || field == "timestamp" {
@@ -143,7 +160,13 @@ func ParseJSON(line []byte) (*kgo.Record, error) {
 		return nil, fmt.Errorf(`%w: expected one object a line, such as {"key":"k","value":"v","headers":[{"key":"h","value":"x"}]}`, err)
 	case len(bytes.TrimSpace(line[d.InputOffset():])) > 0:
 		return nil, errors.New("text after the record: expected one object a line")
-	case j.Value == missing{}:
+	}
+	return j, nil
+}
+
+func (j *jsonFields) record() (_ *kgo.Record, err error) {
+	switch {
+	case j.Value == missingValue{}:
 		return nil, errors.New(`no "value": a tombstone is "value": null`)
 	case j.Timestamp != nil && (*j.Timestamp > kafkaadmin.MaxTimestampMs || *j.Timestamp < -kafkaadmin.MaxTimestampMs):
 		return nil, fmt.Errorf("timestamp %d: expected Unix milliseconds before the year 2262, or none for the current time", *j.Timestamp)
@@ -172,6 +195,8 @@ func ParseJSON(line []byte) (*kgo.Record, error) {
 
 func parseBytes(v any) ([]byte, bool) {
 	switch v := v.(type) {
+	case []byte:
+		return v, true
 	case string:
 		return []byte(v), true
 	case map[string]any:

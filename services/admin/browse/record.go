@@ -19,6 +19,13 @@ type Record struct {
 	registry   *Registry
 	decoders   Decoders
 	key, value Decoded
+	verdict    verdict
+}
+
+// verdict is what a scan's filter has returned for a record.
+type verdict struct {
+	known, match bool
+	failure      error
 }
 
 // NewRecord wraps a record. The registry may be nil.
@@ -32,9 +39,14 @@ func (r *Record) With(d Decoders) *Record {
 	return r
 }
 
-// decodes reports whether decoding can show more than the bytes do.
-func (r *Record) decodes() bool {
+// Decodes reports whether decoding can show more than the bytes do.
+func (r *Record) Decodes() bool {
 	return r.registry != nil || r.decoders.Chosen() || r.decodeInternal()
+}
+
+// isPlain reports whether a part is sure to be decoded by its look alone.
+func (r *Record) isPlain(part Part) bool {
+	return !r.decoders.Chosen() && !r.mayBeInternal() && (r.registry == nil || !part.NamesSchema(r.Record))
 }
 
 // DecodedKey returns the key in readable form.

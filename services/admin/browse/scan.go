@@ -41,6 +41,9 @@ type Query struct {
 	Decoders Decoders
 	// Redact, if set, may change each record before the filter sees it.
 	Redact func(*kgo.Record)
+	// Prepare, if set, lets Scan fetch one round ahead and filter records on all cores. There it may be called with a match, to decode
+	// what emit will need. It does not go with Redact.
+	Prepare func(context.Context, *Record)
 
 	// A scan stops without an error at the first limit that it reaches; zero means none.
 	MaxRecords int64
@@ -111,6 +114,9 @@ type scan struct {
 	table *keyTable
 	// latestMs has the latest time that each partition has had. It is nil unless the scan is merged.
 	latestMs map[int32]int64
+	// ahead is the fetch for the next round, if that has begun. guessedWrong is set once such a fetch was of no use.
+	ahead        *prefetch
+	guessedWrong bool
 }
 
 // Scan calls emit for each record that matches, in offset order within each partition. A record shares memory with its whole
@@ -134,7 +140,7 @@ func (s *scan) withTimeLimit(ctx context.Context) (context.Context, context.Canc
 	if s.MaxTime > 0 {
 		return context.WithTimeoutCause(ctx, s.MaxTime, errLimit)
 	}
-	return ctx, func() {}
+	return context.WithCancel(ctx)
 }
 
 func (s *scan) run(ctx context.Context) (Progress, error) {
@@ -153,8 +159,10 @@ func (s *scan) run(ctx context.Context) (Progress, error) {
 	return s.Progress, err
 }
 
-func (s *scan) dropFinished() {
-	s.Rest = slices.DeleteFunc(s.Rest, func(span Span) bool { return span.Next >= span.End })
+func (s *scan) dropFinished() { s.Rest = unfinished(s.Rest) }
+
+func unfinished(rest Cursor) Cursor {
+	return slices.DeleteFunc(rest, func(span Span) bool { return span.Next >= span.End })
 }
 
 // plan fills Rest with the offsets to read.
@@ -238,6 +246,7 @@ func (s *scan) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.prefetch(ctx, fetched)
 	spans := map[int32]*Span{}
 	advanced := map[int32]int{} // It has 1 for a partition that has advanced, which sorts that partition behind the others.
 	for i := range fetched {
@@ -255,9 +264,7 @@ func (s *scan) round(ctx context.Context) error {
 		}
 		failed = failed || f.Err != nil
 	}
-	// Partitions that were not asked, or did not fit into the response, go first next time.
-	s.Rest = slices.Concat(s.Rest[len(fetched):], s.Rest[:len(fetched)])
-	slices.SortStableFunc(s.Rest, func(a, b Span) int { return advanced[a.Partition] - advanced[b.Partition] })
+	s.Rest = rotated(s.Rest, len(fetched), advanced)
 	s.busy = len(advanced) > 0
 	if s.busy && !failed {
 		clear(s.stuckSince)
@@ -271,6 +278,13 @@ func (s *scan) round(ctx context.Context) error {
 	return nil
 }
 
+// rotated orders the spans for the next round. Partitions that were not among those asked, or did not fit into the response, go first.
+func rotated(rest Cursor, asked int, advanced map[int32]int) Cursor {
+	rest = slices.Concat(rest[asked:], rest[:asked])
+	slices.SortStableFunc(rest, func(a, b Span) int { return advanced[a.Partition] - advanced[b.Partition] })
+	return rest
+}
+
 // fetch asks for the first spans of Rest.
 func (s *scan) fetch(ctx context.Context) ([]kafkaadmin.Fetched, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience+fetchWait)
@@ -278,9 +292,17 @@ func (s *scan) fetch(ctx context.Context) ([]kafkaadmin.Fetched, error) {
 	if err := s.refresh(ctx); err != nil {
 		return nil, err
 	}
+	if fetched := s.prefetched(); fetched != nil {
+		return fetched, nil
+	}
+	return s.request(s.Rest)(ctx), nil
+}
+
+// request returns what fetches the first spans. That reads nothing that the scan changes.
+func (s *scan) request(rest Cursor) func(context.Context) []kafkaadmin.Fetched {
 	var ask []kafkaadmin.Partition
 	from := kafkaadmin.Offsets{}
-	for _, span := range s.Rest[:min(len(s.Rest), partitionsPerRound)] {
+	for _, span := range rest[:min(len(rest), partitionsPerRound)] {
 		p := s.partitions[span.Partition]
 		ask = append(ask, p)
 		from[p.TopicPartition] = span.Next
@@ -292,7 +314,7 @@ func (s *scan) fetch(ctx context.Context) ([]kafkaadmin.Fetched, error) {
 			o.MaxWait = 0
 		}
 	}
-	return s.admin.Fetch(ctx, ask, from, o), nil
+	return func(ctx context.Context) []kafkaadmin.Fetched { return s.admin.Fetch(ctx, ask, from, o) }
 }
 
 func (s *scan) limit(ctx context.Context) error {
@@ -327,16 +349,19 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 		return err
 	}
 	judge := s.judge(f, records)
-	for _, r := range records {
-		if r.Offset < span.End && !r.Attrs.IsControl() && !s.isBeforeFrom(r) {
-			span.Next = r.Offset
-			if err := s.offer(ctx, r, judge); err != nil {
-				return err
-			}
+	for r := range s.prepared(ctx, s.inRange(records, span.End)) {
+		span.Next = r.Offset
+		if err := s.offer(ctx, r, judge); err != nil {
+			return err
 		}
 	}
 	span.Next = next
 	return damaged
+}
+
+// inRange returns the records that the query asks for, without transaction markers. They all come before the offset end.
+func (s *scan) inRange(records []*kgo.Record, end int64) []*kgo.Record {
+	return slices.DeleteFunc(slices.Clone(records), func(r *kgo.Record) bool { return r.Offset >= end || r.Attrs.IsControl() || s.isBeforeFrom(r) })
 }
 
 // checkAligned fails if batches overlap: the previous fetch ended with a batch up to from-1, and this one has a batch that begins before
@@ -370,13 +395,12 @@ func (s *scan) isBeforeFrom(r *kgo.Record) bool {
 }
 
 // offer emits a record if it matches. In a table, the record first removes the earlier row of its key, whether or not it matches.
-func (s *scan) offer(ctx context.Context, raw *kgo.Record, judge *outcomes) error {
+func (s *scan) offer(ctx context.Context, r *Record, judge *outcomes) error {
 	if err := s.limit(ctx); err != nil {
 		return err
 	}
-	s.noteTime(raw)
-	r := NewRecord(raw, s.Registry).With(s.Decoders)
-	if s.table != nil && !s.table.supersede(raw) {
+	s.noteTime(r.Record)
+	if s.table != nil && !s.table.supersede(r.Record) {
 		s.Scanned++
 		s.Bytes += int64(r.Size())
 		return nil
@@ -398,7 +422,7 @@ func (s *scan) examine(ctx context.Context, r *Record, judge *outcomes) (bool, e
 	if s.Redact != nil {
 		s.Redact(r.Record)
 	}
-	match, failure := s.Filter.Match(ctx, r)
+	match, failure := s.verdictOn(ctx, r)
 	if match {
 		r.Transaction = judge.of(ctx, r.Record)
 	}

@@ -166,6 +166,16 @@ func (f *Fetched) Sizes() (all, first int) {
 	return all, all
 }
 
+// BatchesEnd returns the offset after the last whole batch, or else the one that was asked for. It reads only the batches' headers. Records
+// returns the same offset, unless the batches are damaged, of an old format, or too large to expand at once.
+func (f *Fetched) BatchesEnd() int64 {
+	end := f.offset
+	for it := recordbatch.Iterate(f.response.RecordBatches); it.Next() && it.Header().Magic() == recordbatch.Magic; {
+		end = max(end, it.Header().NextOffset())
+	}
+	return end
+}
+
 // StableOffset is the partition's last stable offset at the time of the fetch.
 func (f *Fetched) StableOffset() int64 { return f.response.LastStableOffset }
 

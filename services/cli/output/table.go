@@ -80,7 +80,7 @@ func writeAligned(w io.Writer, lines [][]string, widest int) error {
 	widths := make([]int, len(lines[0])-1)
 	for _, line := range lines {
 		for i := range widths {
-			if n := uniseg.StringWidth(line[i]); n <= widest {
+			if n := Width(line[i]); n <= widest {
 				widths[i] = max(widths[i], n)
 			}
 		}
@@ -97,8 +97,23 @@ func writeAligned(w io.Writer, lines [][]string, widest int) error {
 }
 
 // Pad fills a text with spaces to n columns.
-func Pad(text string, n int) string {
-	return text + strings.Repeat(" ", max(0, n-uniseg.StringWidth(text)))
+func Pad(text string, n int) string { return string(AppendPadded(nil, text, n)) }
+
+// AppendPadded appends what Pad returns.
+func AppendPadded(dst []byte, text string, n int) []byte {
+	dst = append(dst, text...)
+	for range n - Width(text) {
+		dst = append(dst, ' ')
+	}
+	return dst
+}
+
+// Width returns the columns that a text takes on a terminal.
+func Width(text string) int {
+	if browse.PrintablePrefix([]byte(text)) == len(text) {
+		return len(text)
+	}
+	return uniseg.StringWidth(text)
 }
 
 // Cell formats a value safely. What is empty or unknown is "-", so that awk finds its columns.

@@ -237,6 +237,7 @@ func scan(ctx context.Context, s *session.Session, q browse.Query, out *Writer) 
 			deleted = p.Deleted
 		}
 	}
+	q.Prepare = out.prepare
 	q.OnProgress = func(p browse.Progress) error {
 		offsets = max(offsets, p.Rest.Offsets())
 		err := out.Flush()

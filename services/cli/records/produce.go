@@ -157,11 +157,9 @@ func (p *produceFlags) send(ctx context.Context, s *session.Session, target kafk
 	}}
 	// Input that must fit a schema is checked before any of it is sent, if it is at hand: arguments or a file, but not a pipe or a terminal.
 	ahead.holdsAll = s.DryRun || (len(p.schemas.encoders) > 0 && (len(values) > 0 || inputLeft(s) > 0))
-	err = p.feed(reading, s, values, func(piece []byte) error {
+	err = p.feed(reading, s, values, func(piece []byte, r *kgo.Record, err error) error {
 		line++
-		r, err := p.record(piece)
-		isJSON := p.input == output.FormatJSON || p.detected == output.FormatJSON
-		if err == nil && isJSON && bytes.Contains(piece, []byte(`"decoded_`)) {
+		if err == nil && r != nil && p.isJSON() && bytes.Contains(piece, []byte(`"decoded_`)) {
 			r.Topic = target.Topic // Its tenant decides which schema an id names.
 			err = p.schemas.checkDecoded(ctx, s, piece, r, registry)
 		}
@@ -213,9 +211,11 @@ func (p *produceFlags) checkSize(r *kgo.Record, out *producer, d *replay.Destina
 	return nil
 }
 
-func (p *produceFlags) feed(ctx context.Context, s *session.Session, values []string, send func([]byte) error) error {
+func (p *produceFlags) feed(ctx context.Context, s *session.Session, values []string, send takePiece) error {
 	for _, value := range values {
-		if err := send([]byte(value)); err != nil {
+		piece := []byte(value)
+		r, err := p.record(piece)
+		if err := send(piece, r, err); err != nil {
 			return err
 		}
 	}
@@ -226,7 +226,7 @@ func (p *produceFlags) feed(ctx context.Context, s *session.Session, values []st
 	if typed {
 		s.Say("Type a record on each line, and Ctrl-D to finish.")
 	}
-	err := p.pieces(session.Interruptible(ctx, s.Cmd.InOrStdin()), send)
+	err := p.records(session.Interruptible(ctx, s.Cmd.InOrStdin()), send)
 	if typed && s.Cmd.Context().Err() != nil {
 		return nil //nolint:nilerr // Ctrl-C is a normal way to stop typing.
 	}

@@ -114,18 +114,16 @@ func (c crReader) Read(p []byte) (int, error) {
 }
 
 // record turns a piece of input into a record, applies the flags to it, and takes ownership of the piece. It returns nil for an empty
-// line of automatic or JSON input, which editors and Enter add by accident.
+// line of automatic or JSON input, which editors and Enter add by accident. It is safe for concurrent use once detect has seen the piece.
 func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
 	if len(piece) == 0 && p.input == inputAuto {
 		return nil, nil
 	}
-	if p.input == inputAuto {
-		if err := p.detect(piece); err != nil {
-			return nil, err
-		}
+	if p.detected == inputLines && nearlyFromConsume(piece) {
+		return nil, errors.New("this looks like edited output of consume: choose --input json, or --input lines to send the line as a value")
 	}
 	r = &kgo.Record{Value: piece, Partition: browse.AnyPartition}
-	if p.input == output.FormatJSON || p.detected == output.FormatJSON {
+	if p.isJSON() {
 		if len(bytes.TrimSpace(piece)) == 0 {
 			return nil, nil
 		}
@@ -160,6 +158,10 @@ func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
 	return r, p.schemas.encode(r)
 }
 
+func (p *recordReader) isJSON() bool {
+	return p.input == output.FormatJSON || p.detected == output.FormatJSON
+}
+
 // checkTenant refuses a line that was read from a topic of another tenant. One file can have the records of all tenants, and many
 // of those have topics of the same name.
 func (p *recordReader) checkTenant(origin string) error {
@@ -169,21 +171,20 @@ func (p *recordReader) checkTenant(origin string) error {
 	return nil
 }
 
-// detect settles the format at the first line, and refuses what was probably not meant to be sent line by line.
+// detect settles the format of automatic input at its first line that is not empty, and refuses what was probably not meant to be sent
+// line by line.
 func (p *recordReader) detect(line []byte) error {
-	if p.detected == "" {
-		p.detected = inputLines
-		switch first := string(bytes.TrimSpace(line)); {
-		case fromConsume(line):
-			p.detected = output.FormatJSON
-		case browse.FromKcat(line):
-			return errors.New("this looks like a dump of kcat -J: choose --input json to send the records in it, or --input lines to send each line as a value")
-		case first == "{" || first == "[":
-			return errors.New("this looks like JSON over several lines: put each record on one line (jq -c), or choose --input raw or --input lines")
-		}
+	if p.input != inputAuto || p.detected != "" || len(line) == 0 {
+		return nil
 	}
-	if p.detected == inputLines && nearlyFromConsume(line) {
-		return errors.New("this looks like edited output of consume: choose --input json, or --input lines to send the line as a value")
+	p.detected = inputLines
+	switch first := string(bytes.TrimSpace(line)); {
+	case fromConsume(line):
+		p.detected = output.FormatJSON
+	case browse.FromKcat(line):
+		return errors.New("this looks like a dump of kcat -J: choose --input json to send the records in it, or --input lines to send each line as a value")
+	case first == "{" || first == "[":
+		return errors.New("this looks like JSON over several lines: put each record on one line (jq -c), or choose --input raw or --input lines")
 	}
 	return nil
 }

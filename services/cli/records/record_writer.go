@@ -2,10 +2,8 @@ package records
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -13,7 +11,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rivo/uniseg"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
@@ -38,6 +35,7 @@ type Writer struct {
 	format, delimiter string
 	terminal, decodes bool
 	line              []byte
+	cells             []string
 	// widths of a table's columns only grow, since later records are not known yet.
 	widths []int
 	// checksKeys is set if the user chose their decoder. Otherwise a number can look like the id of a schema.
@@ -87,6 +85,18 @@ func (w *Writer) writeAll(ctx context.Context, fetches kgo.Fetches, q browse.Que
 	return w.Flush()
 }
 
+// prepare decodes what Write will print of a record. It takes no lock, so that many records can be prepared at a time.
+func (w *Writer) prepare(ctx context.Context, r *browse.Record) {
+	switch isEncoded := w.format == output.FormatJSON || w.format == output.FormatYAML; {
+	case w.format == formatRaw, w.format == output.FormatName, isEncoded && !r.Decodes():
+	case w.format == formatValue:
+		r.DecodedValue(ctx)
+	default:
+		r.DecodedKey(ctx)
+		r.DecodedValue(ctx)
+	}
+}
+
 // Write returns errEnough when it has printed the last record of a limit, and for those after it.
 func (w *Writer) Write(ctx context.Context, r *browse.Record, limit int64) (err error) {
 	w.mu.Lock()
@@ -104,7 +114,7 @@ func (w *Writer) Write(ctx context.Context, r *browse.Record, limit int64) (err 
 	case output.FormatName:
 		line = fmt.Appendf(line, "%s:%d@%d\n", r.Topic, r.Partition, r.Offset)
 	case formatValue:
-		line = append(append(line, oneLine(r.DecodedValue(ctx))...), w.delimiter...)
+		line = append(r.DecodedValue(ctx).AppendLine(line), w.delimiter...)
 	case formatRaw:
 		value := r.Value
 		if w.terminal {
@@ -133,53 +143,65 @@ func (w *Writer) Write(ctx context.Context, r *browse.Record, limit int64) (err 
 }
 
 func (w *Writer) appendRow(ctx context.Context, line []byte, r *browse.Record) []byte {
-	header := "PARTITION OFFSET TIME KEY VALUE"
-	cells := []string{strconv.Itoa(int(r.Partition)), strconv.FormatInt(r.Offset, 10), r.Timestamp.Format("2006-01-02T15:04:05.000"), cmp.Or(oneLine(r.DecodedKey(ctx)), `""`)}
+	cells := w.cells[:0]
+	if w.withTopic {
+		cells = append(cells, r.Topic)
+	}
+	cells = append(cells, strconv.Itoa(int(r.Partition)), strconv.FormatInt(r.Offset, 10), r.Timestamp.Format("2006-01-02T15:04:05.000"),
+		cmp.Or(oneLine(r.DecodedKey(ctx)), `""`))
 	if w.format == output.FormatWide {
-		header = "PARTITION OFFSET TIME KEY SIZE FORMAT HEADERS VALUE"
 		headers := output.Map(r.Headers, func(h kgo.RecordHeader) string { return h.Key + "=" + oneLine(browse.Decode(h.Value)) })
 		cells = append(cells, phrase.SizeCell(int64(r.Size())), string(r.DecodedValue(ctx).Format), output.Cell(headers))
 	}
 	if w.withOutcome {
-		header = strings.Replace(header, "VALUE", "TRANSACTION VALUE", 1)
 		cells = append(cells, cmp.Or(string(r.Transaction), "-"))
 	}
-	if w.withTopic {
-		header = "TOPIC " + header
-		cells = append([]string{r.Topic}, cells...)
-	}
-	rows := [][]string{append(cells, cmp.Or(oneLine(r.DecodedValue(ctx)), `""`))}
+	w.cells = cells
+	var titles []string
 	if w.widths == nil {
-		rows = [][]string{strings.Fields(header), rows[0]}
-		w.widths = output.Map(rows[0], func(title string) int { return max(len(title), 8) })
+		titles = w.titles()
+		w.widths = output.Map(titles, func(title string) int { return max(len(title), 8) })
 	}
 	for i, c := range cells {
-		if n := uniseg.StringWidth(c); n <= output.MaxColumnWidth {
+		if n := output.Width(c); n <= output.MaxColumnWidth {
 			w.widths[i] = max(w.widths[i], n)
 		}
 	}
-	for _, row := range rows {
-		for i := range cells {
-			line = append(append(line, output.Pad(row[i], w.widths[i])...), "  "...)
-		}
-		line = append(append(line, row[len(cells)]...), '\n')
+	if titles != nil {
+		line = append(w.appendCells(line, titles), "VALUE\n"...)
+	}
+	line = w.appendCells(line, cells)
+	valueStart := len(line)
+	line = r.DecodedValue(ctx).AppendLine(line)
+	if len(line) == valueStart {
+		line = append(line, `""`...)
+	}
+	return append(line, '\n')
+}
+
+// titles are those of the columns before the value.
+func (w *Writer) titles() (titles []string) {
+	if w.withTopic {
+		titles = append(titles, "TOPIC")
+	}
+	titles = append(titles, "PARTITION", "OFFSET", "TIME", "KEY")
+	if w.format == output.FormatWide {
+		titles = append(titles, "SIZE", "FORMAT", "HEADERS")
+	}
+	if w.withOutcome {
+		titles = append(titles, "TRANSACTION")
+	}
+	return titles
+}
+
+func (w *Writer) appendCells(line []byte, cells []string) []byte {
+	for i, c := range cells {
+		line = append(output.AppendPadded(line, c, w.widths[i]), "  "...)
 	}
 	return line
 }
 
-// oneLine is safe for a terminal, and keeps JSON valid.
-func oneLine(d browse.Decoded) string {
-	var compact bytes.Buffer
-	switch {
-	case d.Format == browse.Null:
-		return "null"
-	case d.Format == browse.Hex:
-		return "0x" + d.Text
-	case d.Structured() && json.Compact(&compact, []byte(d.Text)) == nil:
-		return string(browse.AppendSafeJSON(nil, compact.Bytes()))
-	}
-	return browse.Escape(d.Text)
-}
+func oneLine(d browse.Decoded) string { return string(d.AppendLine(make([]byte, 0, 64))) }
 
 // unescapeFlag reads the characters that are hard to type in a shell.
 func unescapeFlag(text string) string {
