@@ -16,7 +16,7 @@ import (
 type Decision struct {
 	// lacking has the arrival of each gateway that waits for its share, and has clearly fewer connections than this one.
 	lacking []time.Time
-	// besideNode has the arrival of the gateway beside each storage node, by the node's id, unless it is this gateway.
+	// besideNode has since when the gateway beside each storage node is used, by the node's id, unless it is this gateway.
 	besideNode map[int32]time.Time
 	// closesOnce spares the connections that were opened after an arrival.
 	closesOnce bool
@@ -35,7 +35,7 @@ func (m *Machine) Decide(beside map[int32]int64) Decision {
 	}
 	for node, epoch := range beside {
 		if p, isPeer := m.peers[epoch]; isPeer {
-			d.besideNode[node] = p.arrival
+			d.besideNode[node] = p.usedSince
 		}
 	}
 	return d

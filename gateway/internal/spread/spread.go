@@ -44,8 +44,9 @@ type peer struct {
 	reached int
 	// awaitedUntil is when spreading to it is given up. It is zero while nothing spreads to it.
 	awaitedUntil time.Time
-	// arrival is from when the load balancer has probably sent it clients, after it last lacked them. It may lie ahead.
-	arrival time.Time
+	// usedSince is from when the load balancer has probably sent it clients, after it last lacked them. It may lie ahead. arrival is the
+	// same, but stays if the lack may be the effect of closes, since those must not set off more closes of all connections.
+	usedSince, arrival time.Time
 }
 
 func (p peer) isAwaited() bool { return !p.awaitedUntil.IsZero() }
@@ -87,16 +88,21 @@ func (m *Machine) Observe(now time.Time, own int, others []Peer) {
 		case !wasKnown:
 			// It has joined. If no clients are connected, the check below ends the wait at once.
 			p.awaitedUntil = deadline
-			p.arrival = now.Add(noticeTime)
+			p.usedSince = now.Add(noticeTime)
+			p.arrival = p.usedSince
 		case p.hasLostClients(most):
 			// The load balancer may have taken it for dead.
 			p.reached = p.latest
 			p.awaitedUntil = deadline
-			if !isMoving { // Otherwise it has given back the clients of a gateway that has returned.
-				p.arrival = now.Add(noticeTime)
+			p.usedSince = now.Add(noticeTime)
+			if !isMoving { // Otherwise it may have given back the clients of a gateway that has returned.
+				p.arrival = p.usedSince
 			}
 		case p.hasGained():
 			// Either spreading works, or the load balancer has begun to use a gateway that it had left out.
+			if p.wasLeftOut(mostBefore) && now.After(p.usedSince) {
+				p.usedSince = now
+			}
 			isLate := !p.isAwaited() || now.Sub(p.arrival) > m.MaxAge
 			if isLate && p.wasLeftOut(mostBefore) { // Whatever was closed for it so far, was closed in vain.
 				p.arrival = now

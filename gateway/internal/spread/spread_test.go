@@ -273,6 +273,17 @@ func TestConnectionsReturnToTheGatewayBesideTheirNode(t *testing.T) {
 	}
 }
 
+func TestAGatewayThatLosesItsClientsDuringAnothersReturnGetsThemBack(t *testing.T) {
+	returned := time.Unix(1000, 0)
+	m := &Machine{MaxAge: age}
+	for step, ofSecond := range []int{30, 30, 30, 0} {
+		m.Observe(returned.Add(time.Duration(step)*time.Minute), 60-ofSecond, []Peer{{Epoch: 7, Connections: 30}, {Epoch: 8, Connections: ofSecond}})
+	}
+	if opened := returned.Add(150 * time.Second); !m.Decide(map[int32]int64{1: 7, 2: 8}).Closes(opened.Add(age), opened, 2) {
+		t.Error("a connection that has come here from the gateway beside its node stays, want it closed")
+	}
+}
+
 func TestAConnectionStaysUntilTheLoadBalancerHasNoticedTheReturn(t *testing.T) {
 	returned := time.Unix(1000, 0)
 	m := &Machine{MaxAge: age}
