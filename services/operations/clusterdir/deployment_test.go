@@ -108,6 +108,12 @@ var jobs = []struct {
 			delete(m.site.Units, "m2/gateway.properties")
 		}, plan.Wishes{}, "Restart storaged and gateway on m2", 1,
 	},
+	{
+		"a joined node that cannot start", thisVersion, onceJoined(func(m *machines) {
+			m.change("m2/storaged.properties", func(u *plan.Unit) { u.Health = plan.Unready })
+			m.edit("$", "  num.replica.fetchers: 2\n")
+		}), plan.Wishes{}, "Restart storaged and gateway on m2|Restart storaged on m1", 4,
+	},
 	{"an upgrade that joins", lastVersion, join, upgrade, "Install|Restart storaged on m2|Restart gateway on m2|Copy|Restart storaged and gateway on m2", 20},
 	{"a machine is separated", thisVersion, separateWith(allOfM2), plan.Wishes{}, "Restart storaged and gateway on m2", 1},
 	{"a rollback that separates", thisVersion, separateWith(allOfM2), plan.Wishes{Package: packageOf(lastVersion)}, "Restart storaged and gateway on m2", 18},

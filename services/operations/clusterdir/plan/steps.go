@@ -363,7 +363,7 @@ func (r *rollout) joins() []Step {
 }
 
 // restarts restarts processes one at a time, in the order of their services, which begins with the controllers. The active controller is the
-// last of those, so that leadership changes only once. What is cut off is the first of its service, because the change may be its repair.
+// last of those, so that leadership changes only once. What is cut off or unready is the first of its service, because the change may be its repair.
 // A gateway whose line in HAProxy must change gets a Switch instead.
 func (r *rollout) restarts() []Step {
 	processes := lists.Filter(r.wanted, func(p Process) bool {
@@ -372,7 +372,7 @@ func (r *rollout) restarts() []Step {
 	steps := r.restartsOf(processes, r.first.contents)
 	rank := func(s Step) int {
 		switch {
-		case slices.ContainsFunc(s.Processes, func(p Process) bool { return r.unit(p).CutOff != "" }):
+		case slices.ContainsFunc(s.Processes, func(p Process) bool { return r.unit(p).CutOff != "" || r.unit(p).Health == Unready }):
 			return -1
 		case r.isActiveController(s.Processes[0]):
 			return 1
