@@ -82,6 +82,7 @@ fetch.file.passing.enable: {services: [storaged]}
 fetch.in.zone.enable: {services: [gateway]}
 fetch.max.bytes: {services: [gateway]}
 follower.replication.throttled.rate: {services: [storaged]}
+gateway.config.file: {services: [storaged]}
 group.consumer.assignment.interval.ms: {setting: group.consumer.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
 group.consumer.assignors: {setting: group.consumer.assignors, services: [coordinatord], readBy: [coordinatord]}
 group.consumer.heartbeat.interval.ms: {setting: group.consumer.heartbeat.interval.ms, services: [coordinatord], readBy: [coordinatord]}
