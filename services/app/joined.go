@@ -40,6 +40,16 @@ func JoinedSettings(t Target, s *config.Settings) (*config.Settings, error) {
 type joint struct {
 	// latest is from the node's last attempt to start. Each attempt registers with a new epoch, at which the gateway asks again.
 	latest atomic.Pointer[addressedNode]
+	// failures has the error of each Target that cannot start.
+	failures sync.Map
+}
+
+// warning is for the admin port of the half that runs, since the other has none.
+func (j *joint) warning() (all error) {
+	for target, err := range j.failures.Range {
+		all = errors.Join(all, fmt.Errorf("the %s of this process cannot start: %v", target, err))
+	}
+	return all
 }
 
 type addressedNode struct {
@@ -94,6 +104,7 @@ func runAgainUntilReady(ctx context.Context, o Options, ready func(*Process)) er
 		wasReady := false
 		err := Run(ctx, o, func(p *Process) {
 			wasReady = true
+			o.joint.failures.Delete(o.Target)
 			ready(p)
 		})
 		if err == nil {
@@ -102,7 +113,8 @@ func runAgainUntilReady(ctx context.Context, o Options, ready func(*Process)) er
 		if wasReady || errors.Is(err, lifecycle.ErrStuck) {
 			return fmt.Errorf("%s: %w", o.Target, err)
 		}
-		o.Logger.Error("cannot start; trying again, while the rest of the process goes on", "in", pause, "error", err)
+		o.joint.failures.Store(o.Target, err)
+		o.Logger.Error("cannot start; trying again with the same settings", "in", pause, "error", err)
 		if lifecycle.Sleep(ctx, pause) != nil {
 			return nil //nolint:nilerr // A stop was asked for, and the error is in the log.
 		}

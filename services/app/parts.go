@@ -133,6 +133,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 	descriptors := fdbudget.ProcessLimit()
 	if o.joint != nil {
 		descriptors /= JoinedShares
+		p.warnings = append(p.warnings, o.joint.warning)
 	}
 	p.fds = fdbudget.New(descriptors, o.Logger)
 	p.options.Descriptors = p.fds

@@ -2,12 +2,16 @@ package e2e_test
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // startJoined returns a cluster of three storage nodes, each of which runs the gateway with its number. Only the node's name stands for
@@ -71,6 +75,13 @@ func TestAJoinedGatewayServesWhileItsNodeCannotStartInCI(t *testing.T) {
 	p.Start(node)
 	p.AwaitReady(gateway)
 	c := testkit.Connect(t, p.Bootstrap)
+	wait.For(t, "the gateway's admin port to name the node", func() bool {
+		page, err := http.Get("http://" + p.Process(gateway).Addresses["admin"] + "/readyz")
+		testkit.Must(t, err)
+		defer page.Body.Close()
+		text, err := io.ReadAll(page.Body)
+		return err == nil && strings.Contains(string(text), "the storaged of this process cannot start")
+	})
 	c.CreateTopic("elsewhere", 1, 1)
 	c.Run("produce elsewhere hello")
 
