@@ -47,6 +47,7 @@ func kafkaProperties(node, nodes, firstPort int, dir string) []string {
 	return []string{
 		"process.roles=broker,controller", fmt.Sprint("node.id=", node+1), "listeners=" + listeners, "log.dirs=" + dir,
 		"inter.broker.listener.name=BROKER", "controller.listener.names=CONTROLLER", "controller.quorum.voters=" + strings.Join(voters, ","),
+		"controlled.shutdown.enable=false", // At the end, the last nodes would wait for a quorum that has stopped.
 		fmt.Sprint("offsets.topic.replication.factor=", nodes),
 		fmt.Sprint("transaction.state.log.replication.factor=", nodes), fmt.Sprint("transaction.state.log.min.isr=", min(nodes, 2)),
 		fmt.Sprint("share.coordinator.state.topic.replication.factor=", nodes), fmt.Sprint("share.coordinator.state.topic.min.isr=", min(nodes, 2)),

@@ -64,10 +64,16 @@ func (c *deployment) startRecommended(ctx context.Context, binary string, settin
 		return err
 	}
 	const password = "the password of the load"
-	setPassword := exec.CommandContext(ctx, binary, "users", "set", user, "--command-config", filepath.Join(folder, plan.ClientFile))
-	setPassword.Stdin = strings.NewReader(password)
-	if out, err := setPassword.CombinedOutput(); err != nil {
-		return fmt.Errorf("create the user: %w: %s", err, out)
+	err = await(ctx, "HAProxy, to create the user", func(ctx context.Context) error {
+		setPassword := exec.CommandContext(ctx, binary, "users", "set", user, "--command-config", filepath.Join(folder, plan.ClientFile))
+		setPassword.Stdin = strings.NewReader(password)
+		if out, err := setPassword.CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	c.bootstrap = []string{hostPort(balancer, initTenantPort)}
 	return c.createTenant(ctx, binary, gateways[0], initTenantListener, certs.Dir(filepath.Dir(filepath.Join(folder, plan.CAFile))), password)
@@ -76,6 +82,7 @@ func (c *deployment) startRecommended(ctx context.Context, binary string, settin
 func (c *deployment) writeFolder(ctx context.Context, binary, folder, balancer string, hosts, settings []string) error {
 	// The first two only shorten the end, when all processes stop.
 	settings = append([]string{"shutdown.delay.ms=0", "controlled.shutdown.enable=false", "proxy.protocol.sources=" + balancer}, settings...)
+	settings = append(settings, "authorizer.audit=none", "log.level=error", "log.format=json") // With these, only errors reach the terminal.
 	if os.Geteuid() != 0 { // All machines then have one user.
 		settings = append(settings, noFilePassing)
 	}
@@ -124,7 +131,7 @@ func (c *deployment) startMachines(ctx context.Context, binary, folder string, h
 			continue
 		}
 		machine := slices.Index(hosts, p.Host)
-		server := exec.Command(binary, p.Service, "--config", filepath.Join(c.dir, p.File()), "--set", "log.level=error")
+		server := exec.Command(binary, p.Service, "--config", filepath.Join(c.dir, p.File()))
 		server.Dir = filepath.Join(c.dir, p.Host)
 		server.Stderr = os.Stderr
 		if os.Geteuid() == 0 {
