@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,8 +13,6 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/access/mtls/certs"
-	"chancery.example/chancery.git/services/base/lists"
-	"chancery.example/chancery.git/services/operations/clusterdir/plan"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 
@@ -44,7 +41,10 @@ func (c *deployment) startRecommended(ctx context.Context, binary string, settin
 	}
 	// The machines' users may be unable to reach the binary where it is.
 	shared := filepath.Join(c.dir, "chancery")
-	if err := errors.Join(runCommand(ctx, "cp", binary, shared), os.Chmod(c.dir, 0o755), os.Chmod(filepath.Dir(c.dir), 0o755)); err != nil {
+	if err := runCommand(ctx, "cp", binary, shared); err != nil {
+		return err
+	}
+	if err := runCommand(ctx, "chmod", "a+x", filepath.Dir(c.dir), c.dir, folder); err != nil {
 		return err
 	}
 	gateways, err := c.startMachines(ctx, shared, folder, hosts)
@@ -65,7 +65,7 @@ func (c *deployment) startRecommended(ctx context.Context, binary string, settin
 	}
 	const password = "the password of the load"
 	err = await(ctx, "HAProxy, to create the user", func(ctx context.Context) error {
-		setPassword := exec.CommandContext(ctx, binary, "users", "set", user, "--command-config", filepath.Join(folder, plan.ClientFile))
+		setPassword := exec.CommandContext(ctx, binary, "users", "set", user, "--command-config", filepath.Join(folder, "admin.properties"))
 		setPassword.Stdin = strings.NewReader(password)
 		if out, err := setPassword.CombinedOutput(); err != nil {
 			return fmt.Errorf("%w: %s", err, out)
@@ -76,21 +76,21 @@ func (c *deployment) startRecommended(ctx context.Context, binary string, settin
 		return err
 	}
 	c.bootstrap = []string{hostPort(balancer, initTenantPort)}
-	return c.createTenant(ctx, binary, gateways[0], initTenantListener, certs.Dir(filepath.Dir(filepath.Join(folder, plan.CAFile))), password)
+	return c.createTenant(ctx, binary, gateways[0], initTenantListener, certs.Dir(filepath.Join(folder, "secrets")), password)
 }
 
 func (c *deployment) writeFolder(ctx context.Context, binary, folder, balancer string, hosts, settings []string) error {
 	// The first two only shorten the end, when all processes stop.
 	settings = append([]string{"shutdown.delay.ms=0", "controlled.shutdown.enable=false", "proxy.protocol.sources=" + balancer}, settings...)
 	settings = append(settings, "authorizer.audit=none", "log.level=error", "log.format=json") // With these, only errors reach the terminal.
-	if os.Geteuid() != 0 { // All machines then have one user.
+	if os.Geteuid() != 0 {                                                                     // All machines then have one user.
 		settings = append(settings, noFilePassing)
 	}
 	args := slices.Concat([]string{"init", "--dir", folder, "--machines", strings.Join(hosts, ","), "--address", balancer}, setFlags(settings))
 	if err := runCommand(ctx, binary, args...); err != nil || !c.joined {
 		return err
 	}
-	err := rewrite(filepath.Join(folder, plan.ClusterFile), func(text string) string {
+	err := rewrite(filepath.Join(folder, "cluster.yaml"), func(text string) string {
 		return regexp.MustCompile(`(?m)^  - host: .*\n`).ReplaceAllString(text, "$0    joined: true\n")
 	})
 	if err != nil {
@@ -99,51 +99,51 @@ func (c *deployment) writeFolder(ctx context.Context, binary, folder, balancer s
 	return runCommand(ctx, binary, "init", "--dir", folder)
 }
 
-// startMachines starts a process for each file that is not a joined gateway's, and returns the addresses of the gateways' admin ports.
-// The controllers come first, so that they stop last.
+// startMachines starts init's services, and returns the addresses of the gateways' admin ports. The controllers come first, so that they
+// stop last.
 func (c *deployment) startMachines(ctx context.Context, binary, folder string, hosts []string) (gateways []string, _ error) {
-	var processes []plan.Process
-	for i, host := range hosts {
-		home := filepath.Join(c.dir, host)
-		if err := os.Rename(filepath.Join(folder, host), home); err != nil {
+	for machine := 0; machine < len(hosts) && os.Geteuid() == 0; machine++ {
+		if err := runCommand(ctx, "chown", "-R", fmt.Sprint(firstMachineUser+machine), filepath.Join(folder, hosts[machine])); err != nil {
 			return nil, err
-		}
-		for _, p := range plan.Units(host) {
-			err := rewrite(filepath.Join(c.dir, p.File()), func(text string) string { return string(plan.Relocate([]byte(text), home)) })
-			if err == nil {
-				processes = append(processes, p)
-			} else if !errors.Is(err, os.ErrNotExist) {
-				return nil, err
-			}
-		}
-		if os.Geteuid() == 0 {
-			if err := runCommand(ctx, "chown", "-R", fmt.Sprint(firstMachineUser+i), home); err != nil {
-				return nil, err
-			}
 		}
 	}
 	c.admins = map[string]string{}
-	for _, p := range slices.Concat(lists.Filter(processes, plan.Process.IsController), slices.DeleteFunc(processes, plan.Process.IsController)) {
-		if p.IsGateway() {
-			gateways = append(gateways, p.AdminAddress())
+	for _, service := range []string{"controllerd", "coordinatord", "gateway", "storaged"} { // A joined node needs its gateway's file.
+		for machine, host := range hosts {
+			home := filepath.Join(folder, host)
+			file := filepath.Join(home, service+".properties")
+			var admin string
+			err := rewrite(file, func(text string) string {
+				_, rest, _ := strings.Cut(text, "\nadmin.listeners=")
+				admin, _, _ = strings.Cut(rest, "\n")
+				return strings.ReplaceAll(text, "/etc/chancery", home)
+			})
+			if err != nil {
+				return nil, err
+			}
+			if service == "gateway" {
+				gateways = append(gateways, admin)
+			}
+			if service == "gateway" && c.joined {
+				continue
+			}
+			c.admins[fmt.Sprint(service, "-", machine+1)] = admin
+			if err := c.startAs(firstMachineUser+machine, home, exec.Command(binary, service, "--config", file)); err != nil {
+				return nil, err
+			}
 		}
-		if p.IsGateway() && c.joined {
-			continue
-		}
-		machine := slices.Index(hosts, p.Host)
-		server := exec.Command(binary, p.Service, "--config", filepath.Join(c.dir, p.File()))
-		server.Dir = filepath.Join(c.dir, p.Host)
-		server.Stderr = os.Stderr
-		if os.Geteuid() == 0 {
-			id := uint32(firstMachineUser + machine)
-			server.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: id, Gid: id}}
-		}
-		if err := c.spawnOn(p.Host, server); err != nil {
-			return nil, err
-		}
-		c.admins[fmt.Sprint(p.Service, "-", machine+1)] = p.AdminAddress()
 	}
 	return gateways, nil
+}
+
+// startAs starts a process in a machine's folder. Only root can give it the machine's own user.
+func (c *deployment) startAs(userID int, home string, server *exec.Cmd) error {
+	server.Dir = home
+	server.Stderr = os.Stderr
+	if os.Geteuid() == 0 {
+		server.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(userID), Gid: uint32(userID)}}
+	}
+	return c.spawnOn(home, server)
 }
 
 // startHAProxy runs the folder's file as this user, without a log, and with the balancer's address as that of its connections.
