@@ -121,10 +121,13 @@ func (s *Scrubber) Suspect(r *replica.Replica, baseOffset int64) {
 func (s *Scrubber) nextCase() (key caseKey, next *damageCase, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var nextDelay int
 	for k, c := range s.cases {
-		if next == nil || cmp.Or(c.due.Compare(next.due), c.delay(k)-next.delay(key), cmp.Compare(k.baseOffset, key.baseOffset)) < 0 {
+		delay := c.delay(k)
+		if next == nil || cmp.Or(c.due.Compare(next.due), cmp.Compare(delay, nextDelay), cmp.Compare(k.baseOffset, key.baseOffset)) < 0 {
 			key = k
 			next = c
+			nextDelay = delay
 		}
 	}
 	if next == nil {

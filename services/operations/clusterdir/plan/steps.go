@@ -380,7 +380,12 @@ func (r *rollout) restarts() []Step {
 		return 0
 	}
 	order := func(s Step) int { return slices.Index(services, serviceOf(s.Processes[0].Service)) }
-	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Or(cmp.Compare(order(a), order(b)), cmp.Compare(rank(a), rank(b))) })
+	slices.SortStableFunc(steps, func(a, b Step) int {
+		if order(a) == order(b) {
+			return cmp.Compare(rank(a), rank(b))
+		}
+		return cmp.Compare(order(a), order(b))
+	})
 	pending := r.pendingSwitches()
 	for i, s := range steps {
 		if p, found := lists.Find(s.Processes, Process.IsGateway); found && slices.Contains(pending, p.Host) {
