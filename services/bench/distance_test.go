@@ -97,8 +97,8 @@ func (c *limited) produceBurst(b *testing.B, topic string, partitions int32) flo
 	batch := buildBatch(batchBytes, 1<<10)
 	var t tally
 	send := func(producers, requests int) {
-		routes := slices.Repeat([]route{{address: c.target.bootstrap[0]}}, producers)
-		testkit.Must(b, c.target.onEach(b.Context(), routes, func(_ context.Context, c *conn, i int) error {
+		routes := slices.Repeat([]route{{address: c.bootstrap[0]}}, producers)
+		testkit.Must(b, c.onEach(b.Context(), routes, func(_ context.Context, c *conn, i int) error {
 			request := produceLoad{topic: topic, partitionsPerRequest: 1}.frames(batch, []int32{int32(i) % partitions})[0]
 			return sendCounted(c, request, requests, inFlight, &t)
 		}))

@@ -63,7 +63,13 @@ func (t *jsonTree) value(d *jsontext.Decoder, wanted map[string]bool) (any, erro
 		return t.array(d)
 	case '"':
 		return t.unquoted(d)
+	default:
+		return t.scalar(d)
 	}
+}
+
+// scalar reads a null, a boolean or a number.
+func (t *jsonTree) scalar(d *jsontext.Decoder) (any, error) {
 	literal, err := t.literal(d)
 	switch literal {
 	case "null":

@@ -88,8 +88,9 @@ func (u *usualReader) bytes() any {
 		u.require(err == nil)
 		u.token('}')
 		return b
+	default:
+		return u.text()
 	}
-	return u.text()
 }
 
 // text has no spare capacity, since its record may be held back for long.
