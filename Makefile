@@ -39,6 +39,8 @@ fmt: ## files that are not formatted fail the check
 	@unformatted=$$(git ls-files '*.go' ':!*.pb.go' | xargs gofmt -l) || exit; \
 		if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; fi
 
+# The linter's cache names files by their whole path. If two checkouts shared it, one would get findings that only the other's files can exclude.
+lint: export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/lint-cache
 lint: $(TOOLS)/golangci-lint ## the linters on all Go code; needs micromamba
 	$</bin/golangci-lint run ./...
 	cd deploy/dist && $</bin/golangci-lint run ./...
