@@ -52,6 +52,12 @@ func (j *joint) warning() (all error) {
 	return all
 }
 
+func (j *joint) bothFail() bool {
+	_, node := j.failures.Load(Storaged)
+	_, gateway := j.failures.Load(Gateway)
+	return node && gateway
+}
+
 type addressedNode struct {
 	storage.Node
 	id      int32
@@ -77,8 +83,9 @@ func (j *joint) nodeAt(id int32, address string) storage.Node {
 
 // RunJoined is Run for a storage node and its gateway. It calls ready for each of them.
 //
-// Neither waits for the other to start. Once one of them has been ready, its failure ends both. The gateway always stops first, because its
-// clients need the node's partitions until they have moved to other gateways.
+// Neither waits for the other to start. Once one of them has been ready, its failure ends both. The process also ends if neither can start,
+// because no admin port would then say why. The gateway always stops first, because its clients need the node's partitions until they have
+// moved to other gateways.
 func RunJoined(ctx context.Context, node, gateway Options, ready func(*Process)) error {
 	node.joint = new(joint)
 	gateway.joint = node.joint
@@ -93,6 +100,9 @@ func RunJoined(ctx context.Context, node, gateway Options, ready func(*Process))
 	gatewayErr := runAgainUntilReady(gatewayCtx, gateway, ready)
 	stopNode()
 	nodeRuns.Wait()
+	if node.joint.bothFail() {
+		return node.joint.warning()
+	}
 	return errors.Join(nodeErr, gatewayErr)
 }
 
@@ -114,6 +124,9 @@ func runAgainUntilReady(ctx context.Context, o Options, ready func(*Process)) er
 			return fmt.Errorf("%s: %w", o.Target, err)
 		}
 		o.joint.failures.Store(o.Target, err)
+		if o.joint.bothFail() {
+			return err
+		}
 		o.Logger.Error("cannot start; trying again with the same settings", "in", pause, "error", err)
 		if lifecycle.Sleep(ctx, pause) != nil {
 			return nil //nolint:nilerr // A stop was asked for, and the error is in the log.
