@@ -14,18 +14,14 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// startJoined returns a cluster of three storage nodes, each of which runs the gateway with its number. Only the node's name stands for
-// such a process in the playground.
+// startJoined returns a cluster of three storage nodes, each of which runs the gateway with its number.
 func startJoined(t *testing.T) *testkit.Playground {
 	properties := testkit.QuickFencing()
 	properties["transaction.abort.timed.out.transaction.cleanup.interval.ms"] = "1000"
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 3, Controllers: 1, Coordinators: 1, Properties: properties})
 	for number := 1; number <= 3; number++ {
-		node, gateway := joinedNames(number)
-		p.Stop(gateway)
-		p.Stop(node)
-		p.SetProperty(p.Process(node), "gateway.config.file", filepath.Join(p.Dir(), gateway, "gateway.properties"))
-		p.Restart(node)
+		_, gateway := joinedNames(number)
+		p.Restart(p.Join(number))
 		p.AwaitReady(gateway)
 	}
 	return p
@@ -66,9 +62,7 @@ func TestAJoinedGatewayServesWhileItsNodeCannotStartInCI(t *testing.T) {
 	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1})
 	node, gateway := joinedNames(1)
-	p.Stop(gateway)
-	p.Stop(node)
-	p.SetProperty(p.Process(node), "gateway.config.file", filepath.Join(p.Dir(), gateway, "gateway.properties"))
+	p.Join(1)
 	data := filepath.Join(p.Dir(), node, "data")
 	testkit.Must(t, os.Rename(data, data+"-away"))
 	testkit.Must(t, os.WriteFile(data, nil, 0o600))

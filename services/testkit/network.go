@@ -2,6 +2,7 @@ package testkit
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -72,6 +73,18 @@ func (n *Network) close() {
 func (p *Playground) SetProperty(process playground.Process, key, value string) {
 	p.t.Helper()
 	p.replaceProperty(process, key, key+"="+value)
+}
+
+// Join stops the storage node and the gateway that have a number, and lets the node run that gateway from its next start on. It returns
+// the node's name, which then stands for both in the playground's commands.
+func (p *Playground) Join(number int) (node string) {
+	p.t.Helper()
+	node = fmt.Sprint("storage-", number)
+	gateway := fmt.Sprint("gateway-", number)
+	p.Stop(gateway)
+	p.Stop(node)
+	p.SetProperty(p.Process(node), "gateway.config.file", filepath.Join(p.Dir(), gateway, "gateway.properties"))
+	return node
 }
 
 // UnsetProperty removes a setting of one process, from its next start on.

@@ -60,6 +60,7 @@ func TestLifetime(t *testing.T) {
 			if *fixed && player == 0 && *withTrait == "" {
 				if !testing.Short() {
 					play(t, "history", readPlan(t, fixedSteps), total)
+					play(t, joined, readPlan(t, "testdata/joined.txt"), total)
 				}
 				play(t, wholeTenants, readPlan(t, wholeTenantsSteps), total)
 				play(t, compactedRemotely, readPlan(t, remoteCompactionSteps), total)

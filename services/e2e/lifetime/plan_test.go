@@ -72,7 +72,7 @@ func (s step) validate(first bool) error {
 	case slices.Contains(s, wholeTenants) && (!slices.Contains(s, secure) || !slices.Contains(s, mirrored) || !slices.Contains(s, inTenant)):
 		return fmt.Errorf("%s needs a cluster with %s, %s and %s", wholeTenants, secure, mirrored, inTenant)
 	case first:
-		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated, recoverable, secure, consumerProtocol, trimming, pooled, wholeTenants)
+		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated, recoverable, secure, consumerProtocol, trimming, pooled, wholeTenants, joined)
 	case s[0] == "link":
 		return traits(s[1:], fromEnd, archive, defaultReplicas)
 	case s[0] == "check":

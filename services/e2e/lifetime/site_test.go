@@ -117,6 +117,9 @@ func startSite(l *life, name string) *site {
 		})
 	}
 	s.Playground = testkit.StartPlayground(l.t, o)
+	for number := 1; number <= len(zones) && l.has(joined); number++ {
+		s.Restart(s.Join(number))
+	}
 	s.login = testkit.LoginFor(s.Bootstrap)
 	s.saveContext()
 	s.operator = s.dial(s.Bootstrap)

@@ -39,6 +39,8 @@ const (
 	acksOne   = "acks-one"
 	// pooled lives have a node in another pool.
 	pooled = "pooled"
+	// joined lives run each gateway in the process of its zone's storage node. No seed draws this trait.
+	joined = "joined"
 	// secure lives have TLS, logins and ACLs.
 	secure = "secure"
 	// The pipeline's group may use the consumer protocol, and it may trim its input.
