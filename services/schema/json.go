@@ -60,7 +60,7 @@ func (s *Schema) parseJSON(source Source) error {
 	keywords, _ := tree.(map[string]any)
 	j.title, _ = keywords["title"].(string)
 	if first := adapt(root); first != nil {
-		j.guarded = &guardedCopies{first: first, compile: compile, compileSteps: compileSteps(schemas, len(texts))}
+		j.guarded = newGuardedCopies(first, compile, compileSteps(schemas, len(texts)))
 	}
 	s.parsed = j
 	return nil

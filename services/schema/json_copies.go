@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"runtime"
 	"sync"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -15,7 +16,7 @@ func compileSteps(subschemas, textBytes int) int {
 	return subschemas*stepsPerSubschema + subschemas*subschemas/pairsPerStep + textBytes/bytesPerStep
 }
 
-// guardedCopies lets any number of goroutines check records against a guarded schema, each with a copy of its own.
+// guardedCopies lets one goroutine for each core check records against a guarded schema, each with a copy of its own.
 //
 // To compile a copy can take seconds, where waiting for the first would take microseconds. So one is compiled only when the checks that
 // had to wait have done as much work as that. Compiling thus takes no more time than checking, whatever the schema and the traffic.
@@ -24,6 +25,8 @@ type guardedCopies struct {
 	compile      func() (*jsonschema.Schema, error)
 	compileSteps int
 	spares       sync.Pool
+	// running has a place for each core. More checks at once would be no faster, and a costly one holds tens of megabytes.
+	running chan struct{}
 
 	mu    sync.Mutex
 	first *guardedSchema
@@ -31,7 +34,13 @@ type guardedCopies struct {
 	waitedSteps int
 }
 
+func newGuardedCopies(first *guardedSchema, compile func() (*jsonschema.Schema, error), compileSteps int) *guardedCopies {
+	return &guardedCopies{first: first, compile: compile, compileSteps: compileSteps, running: make(chan struct{}, runtime.GOMAXPROCS(0))}
+}
+
 func (c *guardedCopies) validate(value any, bytes, levels int) error {
+	c.running <- struct{}{}
+	defer func() { <-c.running }()
 	if c.mu.TryLock() {
 		defer c.mu.Unlock()
 		_, err := c.first.validate(value, bytes, levels)

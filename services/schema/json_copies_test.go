@@ -3,9 +3,14 @@ package schema
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
 const (
@@ -33,6 +38,41 @@ func TestACheckDoesNotWaitForAnother(t *testing.T) {
 			t.Errorf("%.30s: got %v from a copy, want %v", payload, got, want)
 		}
 	}
+}
+
+func TestNoMoreChecksRunThanThereAreCores(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := parse(t, JSON, branching)
+		copies := s.parsed.(*jsonSchema).guarded
+		var begun atomic.Int64
+		mayEnd := make(chan struct{})
+		copies.spares.New = func() any {
+			root, _ := copies.compile()
+			root.Format = &jsonschema.Format{Validate: func(any) error {
+				begun.Add(1)
+				<-mayEnd
+				return nil
+			}}
+			return adapt(root)
+		}
+		copies.mu.Lock()
+		defer copies.mu.Unlock()
+		cores := runtime.GOMAXPROCS(0)
+		var checks sync.WaitGroup
+		for range cores + 3 {
+			checks.Go(func() {
+				if err := s.Check([]byte("true")); err != nil {
+					t.Errorf("got %v, want no error", err)
+				}
+			})
+		}
+		synctest.Wait()
+		if got := begun.Load(); got != int64(cores) {
+			t.Errorf("got %d checks at once, want %d", got, cores)
+		}
+		close(mayEnd)
+		checks.Wait()
+	})
 }
 
 func TestACopyIsDueOnceWaitingHasCostAsMuch(t *testing.T) {
