@@ -151,7 +151,7 @@ func scenarios() []scenario {
 		{"mirror behind", "MirrorBehind", series{`t1 mirroring_lag_seconds link="old",topic="t"`: "0+60x80"}, 0},
 		{"offsets stale", "MirrorOffsetsStale", series{`t1 mirroring_group_offsets_age_seconds link="old"`: "0+60x80"}, 30},
 		{"mirror stopped", "MirrorStopped", series{`t1 mirroring_stopped_partitions link="old",topic="t",reason="diverged"`: "1"}, 3},
-		{"tenant left out", "MirrorTenantLeftOut", series{`t1 mirroring_skipped link="old",kind="tenant"`: "0 1x9"}, 7},
+		{"tenant left out", "MirrorTenantLeftOut", series{`t1 mirroring_tenants_without_standby link="old"`: "0 1x9"}, 7},
 		{"part of a tenant left out", "", series{`t1 mirroring_skipped link="old",kind="of-tenant"`: "1"}, 0},
 		{"source away", "MirrorSourceUnreachable", series{`t1 mirroring_source_reachable link="old"`: "1 0x9"}, 7},
 		{"producer left behind", "MirrorSourceGrew", series{`t1 mirroring_source_grew_offsets link="old",topic="t"`: "0 4x9"}, 3},

@@ -96,6 +96,7 @@ var ownRequests = map[mtls.Role][]kmsg.Key{
 	mtls.Mirroring: {
 		kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.IncrementalAlterConfigs, kmsg.CreateTopics, kmsg.CreateACLs, kmsg.DeleteACLs,
 		kmsg.AlterClientQuotas, kmsg.ListGroups, kmsg.OffsetFetch, kmsg.OffsetCommit, kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets,
+		kmsg.DeleteGroups, kmsg.OffsetDelete, kmsg.DeleteShareGroupOffsets,
 	},
 }
 

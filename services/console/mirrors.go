@@ -1,6 +1,8 @@
 package console
 
 import (
+	"cmp"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -14,12 +16,17 @@ import (
 
 func mirrors(r *request) (*page, error) {
 	data := fields{}
-	if r.tenant == "" {
-		data["Links"] = loadReport(r, report.Links, report.LinkQuery{})
-	}
 	all, gaps, err := r.admin.Mirrors(r.Context(), "")
 	if err != nil {
 		return nil, err
+	}
+	if r.tenant == "" {
+		links := loadReport(r, report.Links, report.LinkQuery{})
+		data["Links"] = links
+		data["Standbys"], data["StandbyCount"], err = worstStandbys(r, links.Value.Rows, all)
+		if err != nil {
+			return nil, err
+		}
 	}
 	type row = *kafkaadmin.Mirror
 	rows := lists.Map(all, func(m kafkaadmin.Mirror) row { return &m })
@@ -31,6 +38,32 @@ func mirrors(r *request) (*page, error) {
 		"behind": by(func(m row) float64 { return number(m.LagSeconds) }),
 	})
 	return &page{Template: "mirrors", Title: "Mirrors", Data: data}, nil
+}
+
+// shownStandbys keeps the page short with thousands of tenants.
+const shownStandbys = 20
+
+// worstStandbys returns the tenants without a standby and those that are furthest behind, and how many tenants there are in all.
+func worstStandbys(r *request, links []report.MirrorLink, mirrors []kafkaadmin.Mirror) ([]report.Standby, int, error) {
+	rounds := r.admin.TenantRounds(r.Context(), links)
+	if len(rounds) == 0 {
+		return nil, 0, nil
+	}
+	tenants, err := r.admin.MirroredTenants(r.Context(), "", "")
+	all := kafkaadmin.Standbys(rounds, tenants, mirrors)
+	badness := func(s report.Standby) int64 {
+		switch {
+		case s.Problem != "":
+			return math.MaxInt64
+		case s.BehindMs < 0:
+			return math.MaxInt64 - 1
+		case s.Pending == "":
+			return 0
+		}
+		return s.BehindMs
+	}
+	slices.SortStableFunc(all, func(a, b report.Standby) int { return cmp.Compare(badness(b), badness(a)) })
+	return all[:min(len(all), shownStandbys)], len(all), err
 }
 
 func (r *request) mirror() (m *kafkaadmin.Mirror, missing []string, err error) {

@@ -116,8 +116,17 @@ func (m *Rules) deleteLink(name string) ([]metarecord.Record, error) {
 		return nil, errcode.PolicyViolation.Errorf("Link %s copies %d tenant(s), such as %s. Promote them or fail over; or exclude them "+
 			"from the link and delete them.", name, len(copied), copied[0])
 	}
-	var mirrors []string
-	var gone []uuid.UUID
+	mirrors, gone := m.topicsOfLink(name)
+	if len(mirrors) > 0 {
+		return nil, errcode.PolicyViolation.Errorf("Link %s has %d mirror topic(s), such as '%s'. Promote them or fail over; or exclude them "+
+			"from the link and delete them.", name, len(mirrors), slices.Min(mirrors))
+	}
+	slices.SortFunc(gone, func(a, b uuid.UUID) int { return slices.Compare(a[:], b[:]) })
+	return slices.Concat(metadata.RemoveLink(m.Image, name), topicids.Retire(m.Image, m.Now, gone)), nil
+}
+
+// topicsOfLink returns the names of a link's mirrors that have not ended, and the ids of the states that have no topic.
+func (m *Rules) topicsOfLink(name string) (mirrors []string, gone []uuid.UUID) {
 	for id, state := range m.Image.Mirrors().Topics() {
 		switch t := m.Image.Topic(id); {
 		case state.Link != name:
@@ -127,12 +136,7 @@ func (m *Rules) deleteLink(name string) ([]metarecord.Record, error) {
 			mirrors = append(mirrors, t.Name)
 		}
 	}
-	if len(mirrors) > 0 {
-		return nil, errcode.PolicyViolation.Errorf("Link %s has %d mirror topic(s), such as '%s'. Promote them or fail over; or exclude them "+
-			"from the link and delete them.", name, len(mirrors), slices.Min(mirrors))
-	}
-	slices.SortFunc(gone, func(a, b uuid.UUID) int { return slices.Compare(a[:], b[:]) })
-	return slices.Concat(metadata.RemoveLink(m.Image, name), topicids.Retire(m.Image, m.Now, gone)), nil
+	return mirrors, gone
 }
 
 func (m *Rules) identifySource(name, clusterID string) ([]metarecord.Record, error) {
@@ -144,6 +148,33 @@ func (m *Rules) identifySource(name, clusterID string) ([]metarecord.Record, err
 		return nil, errcode.InvalidRequest.Errorf("The source's cluster id has %d bytes, expected 1 to %d.", len(clusterID), maxClusterIDBytes)
 	case old.SourceClusterID != "" && old.SourceClusterID != clusterID:
 		return nil, errcode.InconsistentClusterId.Errorf("Link %s mirrors the cluster %s, not %s.", name, old.SourceClusterID, clusterID)
+	}
+	link := *old
+	link.SourceClusterID = clusterID
+	return metadata.StoreLink(m.Image, &link), nil
+}
+
+// rebindLink lets a link lead to a cluster that has taken the place of its source. That cluster must have proved it by fencing a tenant which
+// the link once brought here. Nothing may still follow the former source, since it would then follow a cluster that never had it.
+func (m *Rules) rebindLink(name, clusterID string) ([]metarecord.Record, error) {
+	old, err := m.link(name)
+	if err != nil || old.SourceClusterID == clusterID {
+		return nil, err
+	}
+	hasFenced := slices.ContainsFunc(m.Image.Tenants().All(), func(t *tenant.Tenant) bool {
+		state := m.Image.Mirrors().Tenant(t.Prefix)
+		return state.Is(mirror.Fenced) && state.Link == name && state.FencedBy == clusterID
+	})
+	if !hasFenced || clusterID == "" {
+		return nil, errcode.InconsistentClusterId.Errorf("Link %s mirrors the cluster %s, and the cluster %.60q has fenced none of its tenants.",
+			name, old.SourceClusterID, clusterID)
+	}
+	const stillCopies = "Link %s still copies %s from the cluster %s. Fail it over or delete it first, or reverse with another link."
+	if copied := m.copiedTenants(name); len(copied) > 0 {
+		return nil, errcode.PolicyViolation.Errorf(stillCopies, name, "tenant "+copied[0], old.SourceClusterID)
+	}
+	if mirrors, _ := m.topicsOfLink(name); len(mirrors) > 0 {
+		return nil, errcode.PolicyViolation.Errorf(stillCopies, name, "topic '"+slices.Min(mirrors)+"'", old.SourceClusterID)
 	}
 	link := *old
 	link.SourceClusterID = clusterID
@@ -176,9 +207,12 @@ func (m *Rules) rememberCreated(name string, entries map[string]string) (records
 	return records, nil
 }
 
-// CheckNotMirroredAgain refuses to delete a mirror that would be back within seconds.
+// CheckNotMirroredAgain refuses to delete a mirror that would be back within seconds, or when its trial ends.
 func CheckNotMirroredAgain(image *metadata.Image, t *metadata.Topic) error {
 	state := image.Mirrors().Topic(t.ID)
+	if state.IsTried() {
+		return errTried(t.Name)
+	}
 	if !state.IsReadOnly() || !linkSelects(image, state.Link, t.Name) {
 		return nil
 	}

@@ -99,8 +99,7 @@ type NewTopic struct {
 // request is what the earlier changes of a request have claimed. All of them are decided on the same image.
 type request struct {
 	// ids has the ids of the new topics.
-	ids     map[uuid.UUID]bool
-	deleted []uuid.UUID
+	ids map[uuid.UUID]bool
 	// claimedBytes is the room that new mirrors take in each pool.
 	claimedBytes map[nodepool.Name]int64
 	// topics counts the changes that name each topic. links has the actions on each link.
@@ -200,10 +199,21 @@ func (m *Rules) Change(req *kmsg.IncrementalAlterConfigsRequest) (all []metareco
 		}
 		resp.Resources = append(resp.Resources, out)
 	}
-	if !req.ValidateOnly {
-		all = append(all, topicids.Retire(m.Image, m.Now, q.deleted)...)
+	return append(all, m.retireDeleted(all)...), resp
+}
+
+// retireDeleted returns what goes with the deletions among the records of the changes that were accepted.
+func (m *Rules) retireDeleted(records []metarecord.Record) []metarecord.Record {
+	var deleted []uuid.UUID
+	for _, record := range records {
+		if r, isDeletion := record.(*metarecord.RemoveTopicRecord); isDeletion {
+			deleted = append(deleted, r.TopicID)
+		}
 	}
-	return all, resp
+	if len(deleted) == 0 {
+		return nil
+	}
+	return topicids.Retire(m.Image, m.Now, deleted)
 }
 
 func (m *Rules) decide(q *request, c *mirror.Change) ([]metarecord.Record, error) {
@@ -220,6 +230,8 @@ func (m *Rules) decide(q *request, c *mirror.Change) ([]metarecord.Record, error
 		return m.alterLink(*c.Link)
 	case mirror.DeleteLink:
 		return m.deleteLink(c.LinkName)
+	case mirror.Rebind:
+		return m.rebindLink(c.LinkName, c.Link.SourceClusterID)
 	case mirror.Identify:
 		return m.identifySource(c.LinkName, c.Link.SourceClusterID)
 	case mirror.Remember:
@@ -250,7 +262,7 @@ func checkSourceEpochs(c *mirror.Change) error {
 
 // checkConfirmed refuses what needs a running link, in a restored cluster whose links wait.
 func (m *Rules) checkConfirmed(action mirror.Action) error {
-	if slices.Contains([]mirror.Action{mirror.Promote, mirror.FailOver, mirror.Reverse}, action) && metadata.RestoreStage(m.Image).IsPending() {
+	if slices.Contains([]mirror.Action{mirror.Promote, mirror.FailOver, mirror.Reverse, mirror.Try}, action) && metadata.RestoreStage(m.Image).IsPending() {
 		return errcode.PolicyViolation.Errorf("No link runs until the restore of this cluster is confirmed with 'chancery recovery confirm'.")
 	}
 	return nil

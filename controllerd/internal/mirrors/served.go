@@ -24,6 +24,14 @@ func CheckServedHere(image *metadata.Image, name string) error {
 	return nil
 }
 
+// CheckMayCreate is CheckServedHere for a topic that a client creates, as it also can during a trial.
+func CheckMayCreate(image *metadata.Image, name string) error {
+	if metadata.CheckMayCreate(image, tenant.PrefixOf(name)) == nil {
+		return nil
+	}
+	return CheckServedHere(image, name)
+}
+
 // CheckAccessChange refuses the records of a request about users or ACLs if another cluster serves their tenant. The operator is bound
 // too, because the change would be lost. A fenced tenant may still revoke.
 func CheckAccessChange(image *metadata.Image, req kmsg.Request, records []metarecord.Record) error {
@@ -67,6 +75,8 @@ func CheckNotMirror(image *metadata.Image, name string) error {
 	switch state := image.Mirrors().Topic(t.ID); {
 	case state.Restoring() != nil:
 		return errRestoring(name)
+	case state.IsTried():
+		return errTried(name)
 	case state.IsReadOnly():
 		return errcode.PolicyViolation.Errorf("Topic '%s' is a mirror of link %s. Add partitions at the source, or promote it first.", name, state.Link)
 	case state != nil && state.State == mirror.Fenced:

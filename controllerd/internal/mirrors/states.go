@@ -29,6 +29,8 @@ type topicEdit struct {
 	// state is a copy. Its State is empty for an ordinary topic.
 	state   mirror.Topic
 	records []metarecord.Record
+	// isDeleted replaces all other changes by the deletion of the topic.
+	isDeleted bool
 }
 
 func (m *Rules) editTopic(t *metadata.Topic) *topicEdit {
@@ -43,6 +45,9 @@ func (m *Rules) editTopic(t *metadata.Topic) *topicEdit {
 }
 
 func (e *topicEdit) finish() []metarecord.Record {
+	if e.isDeleted {
+		return []metarecord.Record{&metarecord.RemoveTopicRecord{TopicID: e.topic.ID}}
+	}
 	if e.state.State == "" {
 		return metadata.RemoveMirrorTopic(e.m.Image, e.topic.ID)
 	}
@@ -95,7 +100,8 @@ func listedPartitions(c *mirror.Change) map[int32]mirror.PartitionChange {
 func (m *Rules) changeMirrorTopic(q *request, c *mirror.Change) ([]metarecord.Record, error) {
 	t := m.Image.TopicByName(c.Topic)
 	recreate := c.Action == mirror.Resync && c.Recreate
-	if id, err := uuid.Parse(c.TopicID); recreate && err == nil && m.Image.Topic(id) == nil {
+	deletes := recreate || c.Action == mirror.FollowDeletion
+	if id, err := uuid.Parse(c.TopicID); deletes && err == nil && m.Image.Topic(id) == nil {
 		return nil, nil // It was deleted by an earlier attempt.
 	}
 	switch {
@@ -145,6 +151,8 @@ func (e *topicEdit) apply(q *request, c *mirror.Change) error {
 			return err
 		}
 		return e.reverse(link, c)
+	case mirror.FollowDeletion:
+		return e.followDeletion(q, c)
 	case mirror.ConfirmCut:
 		e.confirmCuts(c)
 		return nil
@@ -235,6 +243,7 @@ func (e *topicEdit) resync(c *mirror.Change) error {
 			continue
 		}
 		state.Stop = nil
+		e.state.DeletedMs = 0
 		if p.CutOffset != nil {
 			if err := e.cut(p); err != nil {
 				return err
@@ -280,6 +289,9 @@ func (e *topicEdit) recreate(q *request) ([]metarecord.Record, error) {
 	if !e.is(mirror.Mirroring, mirror.Paused) {
 		return nil, e.refuse(mirror.Resync, "a mirror that is not ending")
 	}
+	if e.state.Trial {
+		return nil, errTried(e.topic.Name)
+	}
 	if !linkSelects(e.m.Image, e.state.Link, e.topic.Name) {
 		return nil, errcode.PolicyViolation.Errorf("Link %s no longer selects topic '%s', and would not mirror it again. Select it first, or delete it.",
 			e.state.Link, e.topic.Name)
@@ -290,9 +302,8 @@ func (e *topicEdit) recreate(q *request) ([]metarecord.Record, error) {
 	if err := e.m.Topics.CheckDeletable(e.topic); err != nil {
 		return nil, err
 	}
-	e.m.Logger.Info("deleting a mirror, which a request asks to copy again", "topic", e.topic.Name, "id", e.topic.ID.String())
-	q.deleted = append(q.deleted, e.topic.ID)
-	return []metarecord.Record{&metarecord.RemoveTopicRecord{TopicID: e.topic.ID}}, nil
+	e.delete(q, "a request asks to copy it again")
+	return e.finish(), nil
 }
 
 // checkNotStopped refuses a promotion that could never have all of the source's records.
@@ -378,11 +389,18 @@ func (e *topicEdit) open(c *mirror.Change) error {
 			StartOffset: state.StartOffset, SealEpoch: state.SealEpoch, SourceEndOffset: state.SourceEndOffset, End: end,
 			Unproven: state.Unproven,
 		}
+		if e.state.Trial { // The mirror goes on afterwards, so a stop must stay.
+			state.End = end
+			e.state.Partitions[number] = state
+		}
+	}
+	e.enter(e.ended())
+	if e.state.Trial {
+		return nil
 	}
 	e.state.FollowedStart = e.state.FollowsStart(e.configs())
 	follows := func(key string) bool { return !e.state.Overrides(key, e.configs()) }
 	e.state.Overridden = slices.DeleteFunc(slices.Sorted(maps.Keys(e.state.Followed)), follows)
-	e.enter(e.ended())
 	return nil
 }
 

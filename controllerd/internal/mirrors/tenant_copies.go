@@ -52,6 +52,7 @@ func (m *Rules) followTenant(q *request, c *mirror.Change) ([]metarecord.Record,
 		e.enter(mirror.Mirroring)
 	}
 	e.noteSource(source)
+	e.freeNamesOfShares(q, source.Copy.Shares)
 	// The version is stored only together with a real change, so that a newer copy with the same contents writes no record.
 	if len(e.finish()) > 0 {
 		e.state.Version = source.Version
@@ -92,5 +93,10 @@ func (e *tenantEdit) suspendDeleted(q *request, t *tenant.Tenant, version mirror
 	e.state.SourceDeleted = true
 	e.state.SourceFenced = false
 	e.state.Version = version
-	return e.finish(), nil
+	// The tenant may have deleted its topics just before it was deleted itself. Their copies become stopped mirrors, which stay.
+	err = e.eachTopic(func(topic *topicEdit) error {
+		topic.state.DeletedMs = 0
+		return nil
+	})
+	return e.finish(), err
 }

@@ -67,9 +67,9 @@ func (e *tenantEdit) eachTopic(change func(*topicEdit) error) error {
 	return nil
 }
 
-// isOwn reports whether a topic is a running mirror of the tenant's link.
+// isOwn reports whether a topic is a running mirror of the tenant's link, and no copy that is about to be deleted.
 func (e *tenantEdit) isOwn(topic *topicEdit) bool {
-	return topic.state.IsMirror() && topic.state.Link == e.state.Link
+	return topic.state.IsMirror() && topic.state.Link == e.state.Link && !topic.awaitsDeletion()
 }
 
 // partOf returns what a change has for one topic.
@@ -99,9 +99,15 @@ func (m *Rules) changeTenant(q *request, c *mirror.Change) ([]metarecord.Record,
 	case mirror.Resume:
 		err = e.resume()
 	case mirror.Promote:
-		err = e.promote(c)
+		err = e.promote(q, c)
 	case mirror.Seal, mirror.FailOver:
-		err = e.takeOver(c)
+		err = e.takeOver(q, c)
+	case mirror.Try:
+		err = e.beginTrial(c)
+	case mirror.Discard:
+		err = e.discardTrial()
+	case mirror.AdvanceTrial:
+		err = e.advanceTrial(q, c)
 	case mirror.ConfirmFence:
 		e.state.SourceFenced = e.state.SourceFenced || (e.state.Is(mirror.FailedOver) && e.state.Epoch == c.Epoch)
 	case mirror.Fence:
@@ -121,6 +127,9 @@ func (e *tenantEdit) resume() error {
 	if !e.state.IsCopied() {
 		return e.refuse(mirror.Resume, "a tenant that is copied")
 	}
+	if e.state.Trial != "" {
+		return errTrialFirst(e.name)
+	}
 	e.enter(mirror.Mirroring)
 	e.state.Hold = false
 	e.state.SourceFenced = false
@@ -132,12 +141,17 @@ func (e *tenantEdit) resume() error {
 	})
 }
 
-func (e *tenantEdit) promote(c *mirror.Change) error {
+func (e *tenantEdit) promote(q *request, c *mirror.Change) error {
+	if err := e.checkReadsNoTrial(q); err != nil {
+		return err
+	}
 	switch {
 	case e.state.Is(mirror.Promoted):
 		return nil
 	case !e.state.IsCopied():
 		return e.refuse(c.Action, "a tenant that is copied")
+	case e.state.Trial != "":
+		return errTrialFirst(e.name)
 	case e.state.SourceDeleted:
 		return errcode.PolicyViolation.Errorf("The source has deleted tenant %s. Fail it over to keep it.", e.name)
 	case e.state.Is(mirror.Mirroring):
@@ -159,8 +173,20 @@ func (e *tenantEdit) promote(c *mirror.Change) error {
 }
 
 // takeOver ends the copying of a tenant, for a promotion or a failover. The tenant's own state becomes Promoted or FailedOver at once. Its topics
-// only become Sealed, so its clients wait until each topic is opened.
-func (e *tenantEdit) takeOver(c *mirror.Change) error {
+// only become Sealed, so its clients wait until each topic is opened. A failover first ends a trial, and goes on from advanceTrial.
+func (e *tenantEdit) takeOver(q *request, c *mirror.Change) error {
+	failover := c.Action == mirror.FailOver
+	if err := e.checkReadsNoTrial(q); err != nil {
+		return err
+	}
+	if failover && e.endTrial() {
+		e.state.Failover = true
+		return nil
+	}
+	return e.seal(q, c)
+}
+
+func (e *tenantEdit) seal(q *request, c *mirror.Change) error {
 	failover := c.Action == mirror.FailOver
 	switch {
 	case e.state.HasEnded():
@@ -177,6 +203,12 @@ func (e *tenantEdit) takeOver(c *mirror.Change) error {
 	e.state.Hold = false
 	e.enter(e.ended())
 	return e.eachTopic(func(topic *topicEdit) error {
+		topic.state.Trial = false
+		if topic.awaitsDeletion() {
+			topic.delete(q, "its tenant has deleted it at the source, and now changes clusters")
+			return nil
+		}
+		topic.state.DeletedMs = 0
 		if !e.isOwn(topic) {
 			topic.unfence() // The source lacked it when the tenant was reversed.
 			return nil
@@ -185,6 +217,9 @@ func (e *tenantEdit) takeOver(c *mirror.Change) error {
 			return errcode.PolicyViolation.Errorf("Topic '%s' has not been compared with the source yet.", topic.topic.Name)
 		}
 		part, err := partOf(c, topic)
+		if err != nil && failover { // The link has replaced the topic since the command read it. Only the figures of the loss are missing.
+			return topic.seal(&mirror.Change{Action: c.Action})
+		}
 		if err != nil {
 			return err
 		}
@@ -248,7 +283,7 @@ func (e *tenantEdit) unfence(c *mirror.Change) error {
 	})
 }
 
-// reverse makes a fenced tenant follow the cluster that has taken it over. A topic that the change does not list stays fenced.
+// reverse makes a fenced tenant follow the cluster that has taken it over. A topic that the change neither lists nor drops stays fenced.
 func (e *tenantEdit) reverse(q *request, c *mirror.Change, t *tenant.Tenant) error {
 	link, err := e.m.link(c.LinkName)
 	switch {
@@ -267,6 +302,9 @@ func (e *tenantEdit) reverse(q *request, c *mirror.Change, t *tenant.Tenant) err
 	e.state = mirror.Tenant{Link: link.Name, SourceClusterID: link.SourceClusterID, Epoch: e.state.Epoch}
 	e.enter(mirror.Mirroring)
 	return e.eachTopic(func(topic *topicEdit) error {
+		if dropped, listed := c.Dropped[topic.topic.Name]; listed {
+			return topic.drop(q, &dropped)
+		}
 		if _, listed := c.Topics[topic.topic.Name]; !listed {
 			return nil
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -68,6 +69,9 @@ func (m *Manager) checkTopicChange(from request, t *metadata.Topic, partition in
 // are those of the new configs.
 func (m *Manager) checkConfigChange(from request, topic *metadata.Topic, before, after map[string]string, marks configdef.DefaultMarks) error {
 	if err := m.checkProtection(topic, before, after); err != nil {
+		return err
+	}
+	if err := mirrors.CheckNotTried(m.image, topic, before, after); err != nil {
 		return err
 	}
 	configs := marks.Split(m.node().Layers(after))

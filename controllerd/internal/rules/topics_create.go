@@ -44,7 +44,7 @@ func (m *Manager) createTopics(from request, req *kmsg.CreateTopicsRequest) Deci
 		defaults := m.newTopicDefaults(from, t)
 		result, records, err := m.createTopic(from, t, defaults.TopicDefaults, granted, planned, m.identify)
 		if err == nil {
-			err = mirrors.CheckServedHere(m.image, t.Topic)
+			err = mirrors.CheckMayCreate(m.image, t.Topic)
 		}
 		if err != nil {
 			resp.Topics = append(resp.Topics, failedTopic(t.Topic, err))

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/controllerd/internal/batchlimit"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -50,6 +51,11 @@ func widthOf(req kmsg.Request) (w width) {
 	case *kmsg.IncrementalAlterConfigsRequest:
 		for _, r := range q.Resources {
 			w.addResource(r.ResourceType)
+			// A change of a whole tenant has no name, and cannot be divided. Only the operator and links may send one, and the tenant's
+			// limits bound it.
+			if r.ResourceType == mirror.ResourceType && r.ResourceName == "" {
+				continue
+			}
 			for _, c := range r.Configs {
 				w.addConfig(c.Name, c.Value)
 			}

@@ -41,13 +41,13 @@ func NewGrants(image *metadata.Image, refused Refused) *Grants {
 // tenant above a limit can change and delete what it has. A tenant that a link copies has room for all that its source holds.
 func (g *Grants) Grant(c metadata.Charge) error {
 	t := g.image.Tenants().Get(c.Tenant)
-	if t == nil || g.image.Mirrors().Tenant(t.Prefix).IsCopied() {
+	if t == nil || g.image.Mirrors().Tenant(t.Prefix).TakesRecords() {
 		return nil
 	}
 	if g.granted[t.Prefix] == nil {
 		g.granted[t.Prefix] = &tenant.Amounts{}
 	}
-	used := g.image.TenantUsage(t.Prefix)
+	used := metadata.LimitedUsage(g.image, t.Prefix)
 	used.Add(g.granted[t.Prefix], 1)
 	for l, n := range c.Positive() {
 		if limit := t.Limits[l]; limit > 0 && used[l]+n > limit {

@@ -209,7 +209,7 @@ func (at *Rules) SuspendDeleted(t *tenant.Tenant) ([]metarecord.Record, tenantco
 	return records, ledger, err
 }
 
-// checkEndable is called before a tenant is deleted. It refuses while the tenant is being promoted, or if a link would copy it again within
+// checkEndable is called before a tenant is deleted. It refuses while the tenant is being promoted or tried, or if a link would copy it again within
 // seconds. If the copying has ended but the link still selects the tenant, it returns the record that keeps the link from bringing the
 // tenant back.
 func (at *Rules) checkEndable(t *tenant.Tenant) ([]metarecord.Record, error) {
@@ -221,6 +221,8 @@ func (at *Rules) checkEndable(t *tenant.Tenant) ([]metarecord.Record, error) {
 	switch selected := link != nil && link.Tenants.Selects(t.Name); {
 	case state.Is(mirror.Promoting):
 		return nil, errcode.PolicyViolation.Errorf("tenant %s is being promoted; first run 'chancery mirrors resume --tenant %[1]s'", t.Name)
+	case state.Trial != "":
+		return nil, errcode.PolicyViolation.Errorf("tenant %s is in a trial; first run 'chancery mirrors discard --tenant %[1]s'", t.Name)
 	case selected && state.IsCopied() && !state.SourceDeleted:
 		return nil, errcode.PolicyViolation.Errorf("link %s would copy tenant %s again; first exclude it with 'chancery links alter --exclude-tenants'",
 			link.Name, t.Name)

@@ -97,6 +97,9 @@ func (m *Machine) deleteGroups(now time.Time, c *DeleteGroups, out *Effects) []e
 			codes[i] = errcode.GroupIdNotFound
 		case !g.isEmpty():
 			codes[i] = errcode.NonEmptyGroup
+			if m.leavesTrial(id) {
+				m.fence(now, m.groups[id])
+			}
 		case hasShareState(g):
 			codes[i] = ShareStateRemains
 		default:

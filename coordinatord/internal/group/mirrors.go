@@ -89,6 +89,12 @@ func (m *Machine) isCopied(group string) bool {
 	return m.image.Mirrors().Tenant(tenant.PrefixOf(group)).IsCopied()
 }
 
+// leavesTrial reports whether the link is giving the groups of a group's tenant the offsets that they had before its trial. It deletes each
+// group for that, so members are removed, and clients can neither join nor commit.
+func (m *Machine) leavesTrial(group string) bool {
+	return m.image.Mirrors().Tenant(tenant.PrefixOf(group)).IsAt(mirror.TrialRestoring)
+}
+
 // mayBeFollowed is false for a group with members here, which a link leaves alone, and in a cluster without links.
 func (m *Machine) mayBeFollowed(group string) bool {
 	if m.image.Mirrors() == nil {
@@ -113,7 +119,7 @@ type interest struct {
 // mustWait reports whether a group would start from stale offsets. The topics in which it has offsets count too: once it has a
 // member, none of them can be brought up to date.
 func (m *Machine) mustWait(group string, i interest) bool {
-	if m.image.Mirrors().Tenant(tenant.PrefixOf(group)).Is(mirror.Promoting) {
+	if m.image.Mirrors().Tenant(tenant.PrefixOf(group)).Is(mirror.Promoting) || m.leavesTrial(group) {
 		return true
 	}
 	if slices.ContainsFunc(i.topics, func(topic string) bool { return m.awaitsOffsets(group, m.mirrorOf(group, topic)) }) {
@@ -161,7 +167,7 @@ func (m *Machine) holdsFetch(c *FetchOffsets) bool {
 	if c.Mirrored || !m.mayBeFollowed(c.Group) {
 		return false
 	}
-	if c.All {
+	if c.All || m.leavesTrial(c.Group) {
 		return m.mustWait(c.Group, interest{})
 	}
 	return slices.ContainsFunc(c.Partitions, func(p PartitionToFetch) bool { return m.awaitsOffsets(c.Group, m.mirrorOf(c.Group, p.Key.Topic)) })
@@ -234,6 +240,9 @@ func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code err
 	if c.Mirrored {
 		return errcode.None, m.movesBackToCuts(c)
 	}
+	if m.leavesTrial(c.Group) {
+		return errcode.CoordinatorLoadInProgress, false
+	}
 	if !m.mayBeFollowed(c.Group) && (c.Generation < 0 || !m.mayBeOfSource(c.Group, c.MemberID)) {
 		return errcode.None, false
 	}
@@ -285,7 +294,7 @@ func (m *Machine) checkMirroredOffset(now time.Time, c *CommitOffsets, o *Offset
 // holdsTransactional reports whether a commit in a transaction must wait. Unlike other commits it gets no mirror.FenceGrace in a fenced
 // topic: if the other cluster missed the offset, a committed transaction would be repeated there.
 func (m *Machine) holdsTransactional(c *CommitOffsets) bool {
-	return slices.ContainsFunc(c.Offsets, func(o OffsetToCommit) bool {
+	return m.leavesTrial(c.Group) || slices.ContainsFunc(c.Offsets, func(o OffsetToCommit) bool {
 		state := m.mirrorOf(c.Group, o.Key.Topic)
 		return state != nil && state.State == mirror.Fenced || m.mayBeFollowed(c.Group) && m.awaitsOffsets(c.Group, state)
 	})
@@ -298,7 +307,7 @@ func (m *Machine) checkMirroredShareOffsets(c *AlterShareOffsets) error {
 		switch state := m.mirrorByID(c.Group, e.TopicID); {
 		case c.Mirrored && state != nil && !state.IsReadOnly() && pendingCut(state, e.Partition) == nil:
 			return errcode.PolicyViolation.Errorf("The mirror of the topic with the id %s has ended.", e.TopicID)
-		case !c.Mirrored && m.mayBeFollowed(c.Group) && m.awaitsOffsets(c.Group, state):
+		case !c.Mirrored && (m.leavesTrial(c.Group) || m.mayBeFollowed(c.Group) && m.awaitsOffsets(c.Group, state)):
 			return errAwaitsOffsets(c.Group)
 		}
 	}

@@ -18,7 +18,7 @@ const (
 	fencedAtOnce = 100
 	// fencePause follows a removal that could not be written.
 	fencePause  = time.Second
-	fenceReason = "the cluster was restored from a recovery point, or the group's tenant was deleted"
+	fenceReason = "the cluster was restored from a recovery point, or the group's tenant was deleted or has ended a trial"
 )
 
 // fenceRestoredGroups begins to remove the members of the groups that have not changed since before the cluster's restore. The removal

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -73,6 +74,9 @@ func (h *Handler) deleteGroups(ctx context.Context, c call, req *kmsg.DeleteGrou
 		}
 	}
 	req.Groups = ids
+	if err := h.checkLinksDeletion(c, ids...); err != nil {
+		return api.ErrorResponse(req, err), nil
+	}
 	codes, err := decide[[]errcode.Code](ctx, h, c, &group.DeleteGroups{IDs: ids})
 	if err != nil {
 		return refused(ctx, req, err)

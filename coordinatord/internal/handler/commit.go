@@ -189,6 +189,9 @@ func (h *Handler) offsetDelete(ctx context.Context, c call, req *kmsg.OffsetDele
 	if err != nil {
 		return nil, err
 	}
+	if err := h.checkLinksDeletion(c, req.Group); err != nil {
+		return api.ErrorResponse(req, err), nil
+	}
 	command, all := offsetsToDelete(image, req)
 	reply, err := decide[group.CommitReply](ctx, h, c, command)
 	err = cmp.Or(err, reply.Code.Err())

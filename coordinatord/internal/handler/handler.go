@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/sharestate"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/rpc/transactionclient"
 )
 
@@ -94,6 +95,17 @@ type call struct {
 
 // fromMirroring reports whether the request is a service's own. Of those, only the mirroring service's are about offsets.
 func (c call) fromMirroring() bool { return c.envelope.GetTrusted() && c.envelope.GetPrincipal() == "" }
+
+// checkLinksDeletion refuses the mirroring service's deletion of groups or offsets unless their tenant is copied. A request that a failover
+// has overtaken would otherwise delete what the tenant has committed here since.
+func (h *Handler) checkLinksDeletion(c call, groups ...string) error {
+	for _, id := range groups {
+		if c.fromMirroring() && !h.images.Image().Mirrors().Tenant(tenant.PrefixOf(id)).IsCopied() {
+			return errcode.PolicyViolation.Errorf("Group %s belongs to no tenant that a link copies.", id)
+		}
+	}
+	return nil
+}
 
 // New creates a handler.
 func New(config Config, shards Shards, images Images) *Handler {

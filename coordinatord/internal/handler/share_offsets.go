@@ -168,6 +168,9 @@ func (h *Handler) deleteShareGroupOffsets(ctx context.Context, c call, image met
 	if req.GroupID == "" {
 		return nil, errcode.InvalidGroupId.Errorf("The group id must not be empty.")
 	}
+	if err := h.checkLinksDeletion(c, req.GroupID); err != nil {
+		return nil, err
+	}
 	var names []string
 	for _, t := range req.Topics {
 		names = append(names, t.Topic)

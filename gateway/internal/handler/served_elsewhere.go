@@ -32,7 +32,7 @@ func (h *Handlers) checkServedHere(r *Request, key kmsg.Key) error {
 
 // checkNewTopics says why no topic is created for the client's tenant as a side effect.
 func (h *Handlers) checkNewTopics(r *Request) error {
-	if reason := metadata.CheckServedHere(h.Image(), r.Conn.Tenant); reason != nil {
+	if reason := metadata.CheckMayCreate(h.Image(), r.Conn.Tenant); reason != nil {
 		return errcode.PolicyViolation.Errorf("%v", reason)
 	}
 	return h.checkSuspension(r, kmsg.CreateTopics)

@@ -54,7 +54,7 @@ func (x *exchange) decide() (resp rules.Response, at position) {
 		if err := image.Tenants().Named(x.tenant).CheckWrite(); err != nil {
 			x.ReadOnly = err.Error()
 		}
-		if err := metadata.CheckServedHere(image, x.log.prefix); err != nil {
+		if err := metadata.CheckMayCreate(image, x.log.prefix); err != nil {
 			x.ReadOnly = err.Error()
 		}
 		x.Breaks = breaks(image, r)

@@ -106,20 +106,15 @@ func mirrorsInImage(r request, q report.MirrorsQuery) []report.Mirror {
 		t := image.Topic(id)
 		// A topic that is or was restored from a recovery point has a mirror's state too. It is listed only if another cluster has fenced
 		// it.
-		if t == nil || state.Restore != nil && state.State != mirror.Fenced {
+		if t == nil || state.IsDeletedCopy() || state.Restore != nil && state.State != mirror.Fenced {
 			continue
 		}
 		if !selects(t.Name) || cmp.Or(q.Link, state.Link) != state.Link || !r.Access.Allows(acl.Describe, acl.Topic, t.Name) {
 			continue
 		}
-		row := report.Mirror{Name: t.Name, TopicID: id.String(), Topic: *state}
+		row := report.NewMirror(t.Name, id.String(), len(t.Partitions), state)
 		if link := image.Mirrors().Link(state.Link); link != nil {
 			row.SourceClusterID = link.SourceClusterID
-		}
-		for n := range int32(len(t.Partitions)) {
-			row.Copies = append(row.Copies, report.Copy{
-				Number: n, Partition: state.Partitions[n], Instance: -1, EndOffset: -1, SourceEnd: -1, LagMs: -1, CatchUpMs: -1, BytesPerSec: -1,
-			})
 		}
 		rows = append(rows, row)
 	}

@@ -52,14 +52,14 @@ func mirroredTenants(ctx context.Context, r request, q report.MirroredTenantsQue
 			out.Rows = append(out.Rows, report.MirroredTenant{Name: t.Name, Prefix: t.Prefix, Tenant: *state})
 		}
 	}
-	if !slices.ContainsFunc(out.Rows, func(t report.MirroredTenant) bool { return t.State == mirror.Promoting }) {
+	if !slices.ContainsFunc(out.Rows, func(t report.MirroredTenant) bool { return t.IsChanging() }) {
 		return out, nil
 	}
 	parts := fromInstances(ctx, r, report.MirroredTenants, q)
 	out.Gaps = parts.Gaps
 	waits := lists.Index(parts.Rows, func(t report.MirroredTenant) (tenant.Prefix, string) { return t.Prefix, t.WaitsFor })
 	for i, row := range out.Rows {
-		if row.State == mirror.Promoting {
+		if row.IsChanging() {
 			out.Rows[i].WaitsFor = waits[row.Prefix]
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // An answer has copies up to about answerBytes, and at least one. Each entry of a copy takes about entryBytes besides its names.
@@ -40,8 +41,8 @@ func Answer(image metadata.Reader, q report.CopyQuery) []mirror.SourceTenant {
 		c := copies[t.Prefix]
 		row := mirror.SourceTenant{
 			Name: t.Name, Prefix: t.Prefix, ClusterID: t.ClusterID, Version: version, State: image.Mirrors().Tenant(t.Prefix),
-			Topics: int(image.TenantUsage(t.Prefix)[tenant.Topics]), Digest: c.Digest(),
-			Reads: lists.Map(c.Shares, func(s mirror.Share) string { return s.Topic }),
+			Topics: int(metadata.LimitedUsage(image, t.Prefix)[tenant.Topics]), Digest: c.Digest(),
+			Reads: lists.Map(c.Shares, func(s mirror.Share) string { return s.Topic }), DeletedTopics: deletedTopics(image, t.Prefix, q.Missing[t.Prefix]),
 		}
 		if q.Whole && (sent == 0 || sent+sizes[t.Prefix] <= answerBytes) {
 			sent += sizes[t.Prefix]
@@ -54,6 +55,23 @@ func Answer(image metadata.Reader, q report.CopyQuery) []mirror.SourceTenant {
 		rows = append(rows, row)
 	}
 	return rows
+}
+
+// deletedTopics returns those of some ids whose deletion is on record. That a topic is missing proves nothing, since the metadata may have
+// been restored. A standby adds the ids of its deleted copies, so that the deletions reach the end of a chain of links.
+func deletedTopics(image metadata.Reader, p tenant.Prefix, missing []string) []string {
+	deleted := lists.Filter(missing, func(text string) bool {
+		id, err := uuid.Parse(text)
+		return err == nil && image.Topic(id) == nil && image.PastTime(metadata.DeletedTopics, text) != ""
+	})
+	if image.Mirrors().Tenant(p).IsCopied() {
+		for t := range image.TopicsOf(p) {
+			if image.Mirrors().Topic(t.ID).IsDeletedCopy() {
+				deleted = append(deleted, t.ID.String())
+			}
+		}
+	}
+	return deleted
 }
 
 func sizeOf(image metadata.Reader, c *mirror.TenantCopy) int64 {

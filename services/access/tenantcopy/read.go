@@ -61,6 +61,8 @@ func ofTenant(image metadata.Reader, t *tenant.Tenant) *mirror.TenantCopy {
 			add(c, mirror.TenantConfig, "", key, value)
 		} else if key == Listeners || key == ServerNames {
 			c.Stays[key] = "the source has " + value + ", which belongs to its network; set the tenant's own here, or log in as @" + t.Name + "/USER"
+		} else if tenant.IsPoolKey(key) {
+			c.Stays[key] = "the source has the pool " + value + ", and pools do not follow; choose one with 'chancery tenants alter " + t.Name + " " + key + "=POOL'"
 		}
 	}
 	for key, members := range Members(t) {
@@ -168,6 +170,9 @@ func finish(c *mirror.TenantCopy, ledger Ledger) {
 	slices.Sort(c.ACLs)
 	if len(ledger) == 0 {
 		return
+	}
+	for i, u := range c.Users {
+		c.Users[i].CopiedRevocation = ledger.Revocation(u.Name)
 	}
 	for i, s := range c.Settings {
 		c.Settings[i].Override = ledger.HasOverride(s.SettingName, s.Value)

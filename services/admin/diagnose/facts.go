@@ -75,8 +75,9 @@ type facts struct {
 	transactions  []transaction
 	mirrors       []kafkaadmin.Mirror
 	mirrorLinks   []report.MirrorLink
-	// mirroredTenants are known only to the operator.
+	// mirroredTenants and standbys are known only to the operator.
 	mirroredTenants []report.MirroredTenant
+	standbys        []report.Standby
 	// ownTenant has the client's tenant, if it has one.
 	ownTenant []report.Tenant
 	// schemaCollisions are known only to the operator.

@@ -42,6 +42,11 @@ func (g *gatherer) gatherMirrors(ctx context.Context) {
 		g.mirrorLinks = rows(ctx, g, report.Links, report.LinkQuery{})
 		g.mirroredTenants = rows(ctx, g, report.MirroredTenants, report.MirroredTenantsQuery{})
 	}
+	if !g.narrowed() && slices.ContainsFunc(g.mirrorLinks, func(l report.MirrorLink) bool { return l.CopiesTenants() }) {
+		g.standbys = probe(ctx, g, "standbys", func(ctx context.Context) ([]report.Standby, error) {
+			return kafkaadmin.Standbys(g.admin.TenantRounds(ctx, g.mirrorLinks), g.mirroredTenants, g.mirrors), nil
+		})
+	}
 }
 
 func (f *facts) secondsSince(ms int64) float64 {
@@ -82,7 +87,7 @@ func checkMirrorLinks(f *facts, c *findings) {
 		default:
 			checkStaleGroups(f, c, l)
 			if !f.narrowed() {
-				checkLeftOutTenants(f, c, l)
+				checkPartsOfTenants(f, c, l)
 				checkLinkUsers(f, c, l)
 			}
 			finding.Severity = Info
@@ -91,7 +96,7 @@ func checkMirrorLinks(f *facts, c *findings) {
 			finding.Cause = "A link selects them, but cannot mirror them."
 			finding.Next = "Remove the obstacle, or exclude them from the link."
 			for _, s := range l.Skipped {
-				if s.Kind == "topic" && !f.narrowed() {
+				if s.Kind == report.SkippedTopic && l.TenantOf(s.Name) == "" && !f.narrowed() { // A tenant's is told with its standby.
 					c.add(finding, "topic", "%s: %s", tenantname.Name(plain(s.Name)), tenantname.Message(plain(s.Reason)))
 				}
 			}
@@ -199,7 +204,7 @@ func checkStops(m *kafkaadmin.Mirror, c *findings) {
 			Next:  "Look at what a resync would drop, and then add --execute.", Commands: command("mirrors resync", m.Name),
 		}
 		if p.Stop.Reason == mirror.Deleted && m.WithTenant {
-			finding.Cause = "The tenant has deleted the topic at the source. Its records are kept."
+			finding.Cause = "The source no longer has the topic. The copy is kept, because it is protected or an archive, or no deletion is on record."
 			finding.Next = "Delete the topic here too, unless this last copy is needed."
 			finding.Commands = command("topics delete --dry-run", m.Name)
 		} else if p.Stop.Reason == mirror.Deleted {

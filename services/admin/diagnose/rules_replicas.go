@@ -35,11 +35,18 @@ func checkOffline(f *facts, c *findings) {
 		}
 		lost := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return !f.down(id) && !slices.Contains(p.OfflineReplicas, id) })
 		finding := Finding{Severity: Critical, Check: "offline", Summary: "without a leader"}
-		switch len(lost) {
-		case 0:
+		switch {
+		case len(f.ownTenant) > 0 && len(f.nodes) == 0 && len(p.ISR) > 0: // A gateway shows no node to a tenant that another pool must serve.
+			c.partition(Finding{
+				Severity: Critical, Check: "pool-without-gateways", Summary: "without a gateway",
+				Cause: "No gateway of the tenant's pool takes clients. The records are not affected.",
+				Next:  "Ask the operator to start one, or to give the tenant another pool.",
+			}, name, "replicas %s; ISR %s", idsText(p.Replicas), idsText(p.ISR))
+			continue
+		case len(lost) == 0:
 			finding.Cause = "The replicas are up, but none is known to have every acknowledged record."
 			finding.Next = "If no leader is elected shortly, an unclean election restores service but may lose records."
-		case len(p.Replicas):
+		case len(lost) == len(p.Replicas):
 			finding.Cause = fmt.Sprintf("Every replica is down or on a failed disk: %s.", nodesText(lost))
 			finding.Next = fmt.Sprintf("Bring back %s.", nodesText(lost))
 		default:

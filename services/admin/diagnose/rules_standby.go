@@ -2,7 +2,6 @@ package diagnose
 
 import (
 	"cmp"
-	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -34,6 +33,7 @@ func (f *facts) isToldWithTenant(m *kafkaadmin.Mirror) bool {
 }
 
 func checkMirroredTenants(f *facts, c *findings) {
+	checkStandbys(f, c)
 	for _, t := range f.mirroredTenants {
 		if !f.concerns(t.Prefix) {
 			continue
@@ -51,8 +51,8 @@ func checkMirroredTenants(f *facts, c *findings) {
 			}, "copied by the link %s", plain(t.Link))
 		case t.State == mirror.Fenced:
 			add(Finding{
-				Severity: f.ifAsked(), Check: "tenant-fenced", Summary: "fenced",
-				Cause: "Another cluster has taken over, so producers wait here, and only revocations are accepted.",
+				Severity: Warning, Check: "tenant-fenced", Summary: "fenced",
+				Cause: "Another cluster has taken over, and this one is not its standby. Producers wait here, and only revocations are accepted.",
 				Next:  "Move the clients there. Then delete the tenant, or make this its standby with 'chancery mirrors reverse'.",
 			}, "for %s", durationText(seconds))
 		case t.State == mirror.Promoting && t.Hold:
@@ -69,7 +69,7 @@ func checkMirroredTenants(f *facts, c *findings) {
 // checkOwnTenantElsewhere tells a tenant why its changes fail.
 func checkOwnTenantElsewhere(f *facts, c *findings) {
 	for _, t := range f.ownTenant {
-		if t.Mirror.IsElsewhere() {
+		if t.Mirror.IsElsewhere() && !t.Mirror.IsAt(mirror.TrialOpen) {
 			c.add(Finding{
 				Severity: f.ifAsked(), Check: "tenant-elsewhere", Summary: "Another cluster serves the tenant",
 				Cause: "This cluster is its standby, or it has moved. It can only read here.",
@@ -79,25 +79,32 @@ func checkOwnTenantElsewhere(f *facts, c *findings) {
 	}
 }
 
-// checkLeftOutTenants names what a failover would lack.
-func checkLeftOutTenants(f *facts, c *findings, l report.MirrorLink) {
-	whole := Finding{
-		Severity: Warning, Check: "tenant-left-out", Summary: "not copied by a link", Commands: command("links describe", l.Name),
-		Cause: "A link selects them, but their changes and revocations do not arrive here.",
-		Next:  "Remove the obstacle, or exclude them from the link.",
+// checkStandbys names the tenants that a failover would lack, in whole or in part. How far the others are behind is told by topic.
+func checkStandbys(f *facts, c *findings) {
+	for _, s := range f.standbys {
+		state := f.wholeTenant(string(s.Prefix))
+		hasOwnFinding := state.Is(mirror.Fenced) || state.IsCopied() && state.SourceDeleted
+		if s.Problem == "" || hasOwnFinding {
+			continue
+		}
+		c.add(Finding{
+			Severity: Warning, Check: "tenant-left-out", Summary: "without a standby", Commands: command("links describe", s.Link),
+			Cause: "A link selects them, but a failover would lack them, or what they write from now on.",
+			Next:  "Remove the obstacle, or exclude them from the link.",
+		}, "tenant", "%s: %s", plain(s.Name), tenantname.Message(plain(s.Problem)))
 	}
-	part := Finding{
-		Severity: f.inProduction(), Check: "tenant-incomplete", Summary: "left out of copied tenants", Commands: whole.Commands,
+}
+
+// checkPartsOfTenants names the settings that copied tenants would lack after a failover.
+func checkPartsOfTenants(f *facts, c *findings, l report.MirrorLink) {
+	finding := Finding{
+		Severity: f.inProduction(), Check: "tenant-incomplete", Summary: "left out of copied tenants", Commands: command("links describe", l.Name),
 		Cause: "They cannot follow from the source, or have another value here.",
 		Next:  "Provide them here, unless the tenants can do without them after a failover.",
 	}
 	for _, s := range l.Skipped {
-		isDeleted := func(t report.MirroredTenant) bool { return t.Name == s.Name && t.SourceDeleted }
-		switch {
-		case s.Kind == report.SkippedTenant && !slices.ContainsFunc(f.mirroredTenants, isDeleted):
-			c.add(whole, "tenant", "%s: %s", plain(s.Name), tenantname.Message(plain(s.Reason)))
-		case s.Kind == report.SkippedOfTenant:
-			c.add(part, "thing", "%s: %s", plain(s.Name), tenantname.Message(plain(s.Reason)))
+		if s.Kind == report.SkippedOfTenant {
+			c.add(finding, "thing", "%s: %s", plain(s.Name), tenantname.Message(plain(s.Reason)))
 		}
 	}
 }

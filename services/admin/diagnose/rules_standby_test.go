@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 func TestStandbyFindings(t *testing.T) {
@@ -26,10 +28,12 @@ func TestStandbyFindings(t *testing.T) {
 		{state: copied},
 		{state: mirror.Tenant{State: mirror.FailedOver}},
 		{mirror.Tenant{State: mirror.Mirroring, SourceDeleted: true}, skipped(report.SkippedTenant, "acme"), "warning tenant-deleted-at-source acme: copied by the link east"},
-		{state: mirror.Tenant{State: mirror.Fenced}, want: "info tenant-fenced acme: for 1m0s"},
+		{state: mirror.Tenant{State: mirror.Fenced}, want: "warning tenant-fenced acme: for 1m0s"},
 		{state: mirror.Tenant{State: mirror.Promoting}, want: "critical promotion-waits acme: for 1m0s it waits for the fence"},
 		{state: mirror.Tenant{State: mirror.Promoting, Hold: true}, want: "warning promotion-waits acme: for 1m0s"},
 		{copied, skipped(report.SkippedTenant, "globex"), "warning tenant-left-out globex: why"},
+		{state: mirror.Tenant{State: mirror.Mirroring, Trial: mirror.TrialOpen}, want: "warning tenant-left-out acme: it is in a trial, and gets no records " +
+			"until 'chancery mirrors discard --tenant acme'"},
 		{copied, skipped(report.SkippedOfTenant, "@acme listeners"), "info tenant-incomplete @acme listeners: why"},
 		{copied, report.MirrorLink{UsersWithoutLogin: []string{"alice"}}, "info user-missing alice: of the link east"},
 		{copied, report.MirrorLink{UsersOnlyHere: []string{"bob"}}, "info user-only-here bob: of the link east"},
@@ -46,6 +50,11 @@ func TestStandbyFindings(t *testing.T) {
 			mirrorLinks: []report.MirrorLink{c.link}, mirrors: []kafkaadmin.Mirror{kafkaadmin.SummarizeMirror(topic)},
 			mirroredTenants: []report.MirroredTenant{{Name: "acme", Prefix: prefix, Tenant: c.state, WaitsFor: "the fence"}},
 		}
+		round := report.Round{Link: "east", Tenants: lists.Pick(c.link.Skipped, func(s report.Skipped) (report.SelectedTenant, bool) {
+			owner := map[string]tenant.Prefix{"acme": prefix, "globex": "_t9globe-"}[s.Name]
+			return report.SelectedTenant{Name: s.Name, Prefix: owner, Skipped: s.Reason}, s.Kind == report.SkippedTenant
+		})}
+		f.standbys = kafkaadmin.Standbys([]report.Round{round}, f.mirroredTenants, f.mirrors)
 		var got []string
 		for _, finding := range judge(f) {
 			got = append(got, fmt.Sprint(finding.Severity, " ", finding.Check, " ", strings.Join(finding.Proof, "; ")))

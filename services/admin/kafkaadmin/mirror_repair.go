@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -41,6 +42,8 @@ const (
 	Skip Remedy = "skip"
 	// Recreate deletes the topic, which the link then mirrors from its start.
 	Recreate Remedy = "recreate"
+	// Delete deletes a tenant's topic that the new primary does not have.
+	Delete Remedy = "delete"
 )
 
 // Repair is the remedy for one partition.
@@ -99,6 +102,8 @@ type RepairPlan struct {
 	Repairs []Repair
 	// SourceRetention has the configs that a reversal does not take over, because the new primary had overridden them as a mirror.
 	SourceRetention []string
+	// Configs are those that are set on a topic which is deleted.
+	Configs map[string]string
 }
 
 // comparisonsAtOnce keeps a request small.
@@ -290,14 +295,41 @@ func (a *Admin) compareTogether(ctx context.Context, names []string, link string
 	return compared
 }
 
-// ErrNotAtSource is in the error for a topic that the new primary lacks.
-var ErrNotAtSource = errors.New("the source has no such topic, so this may be the last copy")
+// UnmatchedError is about a topic that the new primary lacks, or in whose place it has another.
+type UnmatchedError struct {
+	// IsReplaced means that it has another. IsDeleted means that it has the deletion of this one on record.
+	IsReplaced, IsDeleted bool
+	text                  string
+}
+
+func (e *UnmatchedError) Error() string { return e.text }
+
+// PlanDrop plans to delete a topic in the reversal of its tenant. All its records count as lost. The plan stays true only while the topic is
+// fenced.
+func (a *Admin) PlanDrop(ctx context.Context, name string, isDeletedAtSource bool) (RepairPlan, error) {
+	topics, err := a.Topics(ctx, name)
+	if err != nil {
+		return RepairPlan{}, err
+	}
+	t := topics[0]
+	starts, startsErr := a.listOffsets(ctx, t.Partitions, earliestTimestamp, ReadUncommitted)
+	ends, endsErr := a.listOffsets(ctx, t.Partitions, latestTimestamp, ReadUncommitted)
+	configs, configsErr := a.Configs(ctx, Resource{Kind: TopicResource, Name: name})
+	own := lists.Filter(configs, func(c Config) bool { return c.Source == TopicResource })
+	plan := RepairPlan{Change: mirror.Change{Action: mirror.Drop, Topic: name, TopicID: t.ID, DeletedAtSource: isDeletedAtSource}, Configs: Values(own)}
+	for _, p := range t.Partitions {
+		plan.Repairs = append(plan.Repairs, Repair{TopicPartition: p.key(), Remedy: Delete, DropFrom: starts[p.key()], DropTo: ends[p.key()]})
+	}
+	return plan, about("topic", name, errors.Join(startsErr, endsErr, configsErr))
+}
 
 // planReverse aligns every partition of a topic with the new primary's. It fails if one cannot be compared, or is not a continuation of
 // the local one.
 func planReverse(topic, link string, comparisons []report.Comparison) (RepairPlan, error) {
-	if comparisons[0].Absent {
-		return RepairPlan{}, fmt.Errorf("topic %q cannot be replicated from the source of link %q: %w; name the others", topic, link, ErrNotAtSource)
+	if first := comparisons[0]; first.Absent || first.Replaced {
+		why := cmp.Or(first.Unrelated, "the source has no such topic, so this may be the last copy; name the others")
+		text := fmt.Sprintf("topic %q cannot be replicated from the source of link %q: %s", topic, link, why)
+		return RepairPlan{}, &UnmatchedError{IsReplaced: first.Replaced, IsDeleted: first.DeletedAtSource, text: text}
 	}
 	plan := RepairPlan{Change: mirror.Change{Action: mirror.Reverse, Topic: topic, LinkName: link, SourceID: comparisons[0].SourceID}}
 	plan.SourceRetention = comparisons[0].SourceRetention
@@ -326,32 +358,34 @@ func (a *Admin) CheckReverse(ctx context.Context, plans []RepairPlan) error {
 	return nil
 }
 
-// AwaitTransactions waits until fenced topics have no open transaction. Until then, nobody knows which of their records are committed.
-func (a *Admin) AwaitTransactions(ctx context.Context, topics []string) error {
+// AwaitTransactions waits until fenced topics have no open transaction. Until then, nobody knows which of their records are committed. It
+// returns why it has given up on some of them.
+func (a *Admin) AwaitTransactions(ctx context.Context, topics []string) (map[string]error, error) {
 	for {
-		open, err := a.Partitions(ctx, Whole(topics...)...)
+		partitions, err := a.Partitions(ctx, Whole(topics...)...)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		ends, endsErr := a.listOffsets(ctx, open, latestTimestamp, ReadUncommitted)
-		stable, stableErr := a.listOffsets(ctx, open, latestTimestamp, ReadCommitted)
-		if endsErr != nil {
-			return endsErr
+		ends, endsErr := a.listOffsets(ctx, partitions, latestTimestamp, ReadUncommitted)
+		stable, stableErr := a.listOffsets(ctx, partitions, latestTimestamp, ReadCommitted)
+		failures := map[string]error{}
+		for _, p := range partitions {
+			end, hasEnd := ends[p.key()]
+			switch first, hasStable := stable[p.key()]; {
+			case !hasEnd || !hasStable:
+				failures[p.Topic] = fmt.Errorf("the offsets of partition %q are not known: %w", p.Name(), cmp.Or(endsErr, stableErr))
+			case first < end:
+				failures[p.Topic] = fmt.Errorf("partition %q still has an open transaction from offset %d, which "+
+					"'chancery runbook hanging-transaction' helps to end", p.Name(), first)
+			}
 		}
-		if stableErr != nil {
-			return stableErr
-		}
-		open = slices.DeleteFunc(open, func(p Partition) bool { return stable[p.key()] >= ends[p.key()] })
-		if len(open) == 0 {
-			return nil
-		}
-		// Giving up shortly before the deadline yields an error that names the transaction, instead of a request's timeout.
+		// Giving up shortly before the deadline yields errors that name the transactions, instead of a request's timeout.
 		deadline, hasDeadline := ctx.Deadline()
 		isOutOfTime := hasDeadline && time.Until(deadline) < time.Second
-		if isOutOfTime || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
-			return fmt.Errorf("partition %q still has an open transaction from offset %d, which 'chancery runbook hanging-transaction' helps to end",
-				open[0].Name(), stable[open[0].key()])
+		if len(failures) == 0 || isOutOfTime || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
+			return failures, nil
 		}
+		topics = slices.Collect(maps.Keys(failures))
 	}
 }
 

@@ -1,9 +1,12 @@
 package kafkaadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"time"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -36,18 +39,41 @@ func (a *Admin) TenantPrefix(ctx context.Context, name string) (tenant.Prefix, e
 
 // WithTenants replaces the changes of the topics of whole tenants by one change of each tenant, which also one without topics gets.
 func WithTenants(changes, tenants []mirror.Change) (all []mirror.Change) {
-	parts := map[tenant.Prefix]map[string]mirror.Change{}
+	wholes := map[tenant.Prefix]mirror.Change{}
 	for _, c := range tenants {
 		c.Topics = map[string]mirror.Change{}
-		parts[c.Tenant] = c.Topics
+		c.Dropped = map[string]mirror.Change{}
+		wholes[c.Tenant] = c
 		all = append(all, c)
 	}
 	for _, c := range changes {
-		if topics := parts[tenant.PrefixOf(c.Topic)]; topics != nil {
-			topics[c.Topic] = c
-		} else {
+		switch whole, isPart := wholes[tenant.PrefixOf(c.Topic)]; {
+		case !isPart:
 			all = append(all, c)
+		case c.Action == mirror.Drop:
+			whole.Dropped[c.Topic] = c
+		default:
+			whole.Topics[c.Topic] = c
 		}
 	}
 	return all
+}
+
+// TenantRounds returns a round for each of the links that copy tenants. That of a link which does not answer says so, and has no age.
+func (a *Admin) TenantRounds(ctx context.Context, links []report.MirrorLink) []report.Round {
+	return lists.Pick(links, func(l report.MirrorLink) (report.Round, bool) {
+		if !l.CopiesTenants() {
+			return report.Round{}, false
+		}
+		rounds, err := a.LinkRounds(ctx, l.Name)
+		if len(rounds) == 0 {
+			return report.Round{Link: l.Name, AgeMs: -1, Error: cmp.Or(err, errors.New("the link was deleted")).Error()}, true
+		}
+		return rounds[0], true
+	})
+}
+
+// Standbys is report.Standbys as of now.
+func Standbys(rounds []report.Round, tenants []report.MirroredTenant, mirrors []Mirror) []report.Standby {
+	return report.Standbys(rounds, tenants, lists.Map(mirrors, func(m Mirror) report.Mirror { return m.Mirror }), time.Now())
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -27,9 +26,6 @@ type Mirror struct {
 	BytesPerSec    *float64 `json:"bytes_per_sec"`
 	Stopped        int      `json:"stopped_partitions"`
 }
-
-// CaughtUpLag is the lag up to which a mirror counts as caught up. Under steady writes the lag in records is never 0.
-const CaughtUpLag = 2 * time.Second
 
 // SummarizeMirror adds up a topic's partitions.
 func SummarizeMirror(row report.Mirror) Mirror {
@@ -66,12 +62,12 @@ func SummarizeMirror(row report.Mirror) Mirror {
 	return m
 }
 
-// CaughtUp reports whether the mirror is at most CaughtUpLag behind its source.
+// CaughtUp reports whether the mirror is at most report.CaughtUpLag behind its source.
 func (m *Mirror) CaughtUp() bool {
 	// A partition that is Unproven has yet to have its keys compared after compaction, and one with a CutOffset has yet to be
 	// truncated.
 	incomplete := slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Unproven || c.CutOffset != nil })
-	return m.Stopped == 0 && !incomplete && m.LagSeconds != nil && *m.LagSeconds <= CaughtUpLag.Seconds()
+	return m.Stopped == 0 && !incomplete && m.LagSeconds != nil && *m.LagSeconds <= report.CaughtUpLag.Seconds()
 }
 
 // CheckComplete fails for a mirror that lacks its source's oldest records. No waiting brings those.
@@ -114,6 +110,8 @@ func (m *Mirror) Status() string {
 	switch {
 	case m.Stopped > 0:
 		return "stopped"
+	case m.Trial:
+		return "trial"
 	case m.State == mirror.Mirroring && slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Error != "" }):
 		return "retrying"
 	case m.State == mirror.Mirroring && m.LagRecords == nil:
@@ -144,25 +142,38 @@ const partitionsAtOnce = 20_000
 
 // ChangeMirrors asks for changes of topics and tenants, and returns those whose change was accepted. The error is about the others.
 // A tenant is named by the pattern for its topics.
-func (a *Admin) ChangeMirrors(ctx context.Context, validateOnly bool, changes ...mirror.Change) (accepted []string, err error) {
-	first := 0
+func (a *Admin) ChangeMirrors(ctx context.Context, validateOnly bool, changes ...mirror.Change) (accepted []string, _ error) {
+	refusals, err := a.MirrorRefusals(ctx, validateOnly, changes)
+	for i, refusal := range refusals {
+		if refusal == nil {
+			accepted = append(accepted, cmp.Or(changes[i].Topic, changes[i].Tenant.Add("*")))
+		}
+	}
+	return accepted, errors.Join(append(refusals, err)...)
+}
+
+// MirrorRefusals is ChangeMirrors with the refusal of each change, or nil. After an error it has only those of the first changes, and the
+// outcome of the others is unknown.
+func (a *Admin) MirrorRefusals(ctx context.Context, validateOnly bool, changes []mirror.Change) (refusals []error, _ error) {
 	size := 0
 	for i, c := range changes {
+		size += len(c.Dropped)
 		for _, part := range c.Topics {
 			size += 1 + len(part.Partitions)
 		}
 		if size >= partitionsAtOnce || i == len(changes)-1 {
-			more, moreErr := a.changeMirrors(ctx, validateOnly, changes[first:i+1])
-			accepted = append(accepted, more...)
-			err = errors.Join(err, moreErr)
-			first = i + 1
+			more, err := a.changeMirrors(ctx, validateOnly, changes[len(refusals):i+1])
+			if err != nil {
+				return refusals, err
+			}
+			refusals = append(refusals, more...)
 			size = 0
 		}
 	}
-	return accepted, err
+	return refusals, nil
 }
 
-func (a *Admin) changeMirrors(ctx context.Context, validateOnly bool, changes []mirror.Change) (accepted []string, err error) {
+func (a *Admin) changeMirrors(ctx context.Context, validateOnly bool, changes []mirror.Change) ([]error, error) {
 	req := mirror.Request(validateOnly, changes...)
 	gateway, err := a.oneGateway(ctx) // The client would split the request, and lose its order.
 	if err != nil {
@@ -172,19 +183,13 @@ func (a *Admin) changeMirrors(ctx context.Context, validateOnly bool, changes []
 	if err != nil {
 		return nil, err
 	}
-	errs, err := mirror.Refusals(req, resp)
-	for i, refusal := range errs {
-		name := changes[i].Topic
-		if changes[i].Tenant == "" {
-			errs[i] = about("topic", name, refusal)
-		} else { // The refusal names the tenant.
-			name = changes[i].Tenant.Add("*")
-		}
-		if refusal == nil {
-			accepted = append(accepted, name)
+	refusals, err := mirror.Refusals(req, resp)
+	for i, refusal := range refusals {
+		if changes[i].Tenant == "" { // A tenant's refusal has its name.
+			refusals[i] = about("topic", changes[i].Topic, refusal)
 		}
 	}
-	return accepted, errors.Join(append(errs, err)...)
+	return refusals, err
 }
 
 // Change returns a change of this very topic, and not of another that takes its name.
@@ -212,7 +217,9 @@ func (m *Mirror) Failover() mirror.Change {
 }
 
 // Ended reports whether the topic is an ordinary one again.
-func (m *Mirror) Ended() bool { return m.State == mirror.Promoted || m.State == mirror.FailedOver }
+func (m *Mirror) Ended() bool {
+	return m.State == mirror.Promoted || m.State == mirror.FailedOver && !m.Trial
+}
 
 // FailoverLoss is what a failover leaves behind in one partition.
 type FailoverLoss struct {

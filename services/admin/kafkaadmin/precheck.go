@@ -181,9 +181,9 @@ func (a *Admin) refusingMirrors(ctx context.Context, change TopicChange, topics 
 		case Writing:
 			return m.RefusesClients()
 		case Trimming:
-			return m.IsReadOnly()
+			return m.IsReadOnly() || m.Trial
 		default:
-			return m.IsReadOnly() && slices.ContainsFunc(links, func(l report.MirrorLink) bool { return wouldMirrorAgain(ctx, &l.Link, &m) })
+			return m.Trial || m.IsReadOnly() && slices.ContainsFunc(links, func(l report.MirrorLink) bool { return wouldMirrorAgain(ctx, &l.Link, &m) })
 		}
 	})
 	return lists.Index(refusing, func(m Mirror) (string, Mirror) { return m.Name, m })
@@ -224,6 +224,8 @@ func (o obstacles) against(change TopicChange, topic string, operations int32) e
 		return &Error{kerr.PolicyViolation, "it is protected by " + string(configdef.DeletionProtectionEnable)}
 	case o.elsewhere != nil:
 		return o.elsewhere
+	case refusing.Trial:
+		return &Error{kerr.PolicyViolation, "it is a copy that is being tried, and stays as it is until 'chancery mirrors discard'"}
 	case change == Deleting && refusing.WithTenant:
 		return &Error{kerr.PolicyViolation, fmt.Sprintf("link %s would mirror it again with its tenant, so delete it at the source first", refusing.Link)}
 	case change == Deleting && refusing.Link != "":

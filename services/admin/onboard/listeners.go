@@ -7,11 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // chooseListener returns the rows of the tenant's gateways for one listener: the one that is asked for, its own, or the first shared one.
+// Those of the default pool follow those of another. They lead clients to the tenant's pool, also after it has got a new one.
 func chooseListener(all report.Result[report.Listener], t *tenant.Tenant, others *tenant.Set, asked string) ([]report.Listener, error) {
 	var usable []report.Listener
 	problems := slices.Clone(all.Missing)
@@ -33,6 +36,11 @@ func chooseListener(all report.Result[report.Listener], t *tenant.Tenant, others
 	}
 	own := slices.IndexFunc(usable, func(l report.Listener) bool { return slices.Contains(t.Listeners, l.Name) })
 	name := usable[max(own, 0)].Name
+	if t.Pools.Gateway != nodepool.Default {
+		usable = append(usable, lists.Filter(all.Rows, func(l report.Listener) bool {
+			return l.Pool == nodepool.Default && checkListener(l, others) == nil
+		})...)
+	}
 	return slices.DeleteFunc(usable, func(l report.Listener) bool { return l.Name != name }), nil
 }
 

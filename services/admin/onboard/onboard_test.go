@@ -28,6 +28,7 @@ func TestPlan(t *testing.T) {
 		"more super users":   {request: Request{Configs: map[string][]string{"super.users": {"Group:a"}}}, want: "create [Group:a;User:admin]"},
 		"own listener":       {request: Request{Configs: map[string][]string{"listeners": {"spare"}}}, want: "] admin at [a:4]"},
 		"chosen listener":    {request: Request{Listener: "spare"}, want: "@acme/admin at [a:4]"},
+		"in a pool":          {request: Request{Configs: map[string][]string{"gateway.pool": {"gold"}}}, want: "at [gold:3 a:3 b:3]"},
 		"another's":          {request: Request{Listener: "globex"}, want: "leads to tenant globex"},
 		"without SCRAM":      {request: Request{Listener: "oauth"}, want: "has no SCRAM"},
 		"unknown listener":   {request: Request{Listener: "x"}, want: `"x" is not among them`},
@@ -48,6 +49,9 @@ func TestPlan(t *testing.T) {
 				listener("SPARE", "a:4", "SCRAM-SHA-256"), listener("SHARED", "b:3", "SCRAM-SHA-512"), listener("SHARED", "b:3", "SCRAM-SHA-512"),
 			}},
 		}
+		pooled := listener("SHARED", "gold:3", "SCRAM-SHA-512")
+		pooled.Pool = "gold"
+		in.listeners.Rows = append(in.listeners.Rows, pooled)
 		if c.exists {
 			configs := map[string]string{"prefix": "_t1aaaaa-", "super.users": "Group:ops"}
 			in.tenants = append(in.tenants, report.Tenant{Name: "acme", Topics: c.topics, Configs: configs})

@@ -16,5 +16,6 @@ func LinksCommand(e session.Env) *cobra.Command {
 // Command returns 'chancery mirrors'.
 func Command(e session.Env) *cobra.Command {
 	return e.Noun("mirrors", "Watch, repair and promote the topics that are replicated from another cluster",
-		mirrorsList, mirrorsVerify, mirrorsPause, mirrorsResume, mirrorsResync, mirrorsPromote, mirrorsFailover, mirrorsReverse)
+		mirrorsList, mirrorsVerify, mirrorsPause, mirrorsResume, mirrorsResync, mirrorsPromote, mirrorsFailover, mirrorsReverse,
+		mirrorsRecover, mirrorsTry, mirrorsDiscard)
 }

@@ -32,38 +32,61 @@ func (n *ending) flags(f *pflag.FlagSet) {
 	f.BoolVar(&n.noWait, "no-wait", false, "return once it has begun; the cluster finishes it")
 }
 
-// run ends the mirrors, waits for that, and returns them as they are afterwards. change gives the change for a topic, and ofTenant is the
-// change for each tenant that is copied whole. All changes are validated before any is made, since an application needs all of its topics in
-// one cluster. A mirror that is sealed or has ended gets no change, so that a repeated command only waits.
-func (n *ending) run(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change,
-	ofTenant mirror.Change,
-) ([]kafkaadmin.Mirror, error) {
-	tenants := changesOf(n.copied(), ofTenant)
-	open := slices.DeleteFunc(slices.Clone(mirrors), func(m kafkaadmin.Mirror) bool { return m.Ended() || m.State == mirror.Sealed })
+// request is what an ending asks for. ofTopic gives the change for a topic, and ofTenant is the change for each tenant that is copied whole.
+type request struct {
+	ofTopic  func(*kafkaadmin.Mirror) mirror.Change
+	ofTenant mirror.Change
+}
+
+// unended returns the mirrors that need a change. One that is sealed or has ended gets none, so that a repeated command only waits.
+func unended(mirrors []kafkaadmin.Mirror) []kafkaadmin.Mirror {
+	return lists.Filter(mirrors, func(m kafkaadmin.Mirror) bool { return !m.Ended() && m.State != mirror.Sealed })
+}
+
+// ask sends a request, and returns the mirrors without those of the tenants for which it is refused. It is validated first, since an
+// application needs all of its topics in one cluster.
+func (n *ending) ask(ctx context.Context, s *session.Session, validateOnly bool, mirrors []kafkaadmin.Mirror, r request) ([]kafkaadmin.Mirror, error) {
+	topics := output.Map(unended(mirrors), func(m kafkaadmin.Mirror) mirror.Change { return r.ofTopic(&m) })
+	err := n.change(ctx, s, validateOnly, topics, changesOf(n.copied(), r.ofTenant), n.tenantNames())
+	return n.remaining(mirrors), err
+}
+
+// run ends the mirrors by a request that has been validated, waits for that, and returns them as they are afterwards.
+func (n *ending) run(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror, r request) ([]kafkaadmin.Mirror, error) {
 	// Measuring the cost takes time. It is skipped if all the promotions have begun already, because their clients are waiting.
-	if !s.Execute || slices.ContainsFunc(open, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) {
+	if open := unended(mirrors); !s.Execute || slices.ContainsFunc(open, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) {
 		s.ShowCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 			return s.Admin.RetentionCost(ctx, output.Map(open, mirrorName)), nil
 		})
 	}
-	if _, err := changeMirrors(ctx, s, true, open, change, tenants); err != nil || !s.Execute {
-		return mirrors, err
+	if !s.Execute {
+		return mirrors, nil
 	}
-	if _, err := changeMirrors(ctx, s, false, open, change, tenants); err != nil {
+	mirrors, err := n.ask(ctx, s, false, mirrors, r)
+	if err != nil {
 		return nil, err
 	}
-	if err := n.awaitTenants(ctx, s, n.copied()); err != nil {
+	// A tenant may create and delete topics until it is fenced, so its topics are those that it has by then.
+	apart := n.apart(mirrors)
+	n.only = lists.Index(apart, func(m kafkaadmin.Mirror) (string, bool) { return m.Name, true })
+	for _, t := range n.whole {
+		n.only[string(t.Prefix)] = true
+	}
+	// With --no-wait or --hold, the command waits only until the promotion has begun.
+	isOpen := func(t report.MirroredTenant) bool {
+		return t.Trial != "" || t.Is(mirror.Promoting) && !n.noWait && !n.hold
+	}
+	isUndone := func(t report.MirroredTenant) bool { return t.Is(mirror.Mirroring) && t.Trial == "" }
+	if err := n.awaitTenants(ctx, s, isOpen, isUndone); err != nil {
 		return nil, err
 	}
-	n.only = lists.Index(mirrors, func(m kafkaadmin.Mirror) (string, bool) { return m.Name, true })
 	began := time.Now()
 	said := map[string]bool{}
 	return n.await(ctx, s, func(now []kafkaadmin.Mirror) (pending string, _ error) {
-		if len(now) < len(mirrors) {
+		if len(lists.Filter(now, func(m kafkaadmin.Mirror) bool { return n.only[m.Name] })) < len(apart) {
 			return "", errors.New("one of the topics has been deleted")
 		}
 		for _, m := range now {
-			// With --no-wait or --hold, the command waits only until the promotion has begun.
 			isFarEnough := (n.noWait || n.hold) && m.HoldsClients()
 			switch {
 			case m.Ended() || m.State == mirror.Fenced || isFarEnough:
@@ -114,7 +137,8 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 			"those of super users; where none can be added, you must stop the writers, and say so with --unfenced.\n" +
 			"With running clients, use --hold first, which fences nothing, move them, and then finish.\n" +
 			"It begins only when the mirrors have caught up. 'mirrors resume' takes it back while it waits. A tenant that a link\n" +
-			"copies is promoted as a whole, and is fenced as a whole at the source. " + session.PatternHelp,
+			"copies is promoted as a whole, and is fenced as a whole at the source. One that is not ready is left out and named,\n" +
+			"and the command then fails. " + session.PatternHelp,
 		Examples: []string{
 			"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --unfenced --execute",
 			"mirrors promote --link east --tenant acme --execute",
@@ -122,13 +146,12 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 		Unchecked: "whether the source lets the link fence its topics, which a read-only tenant does not",
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
 			scope := n.mirrorScope
-			mirrors, gap, err := n.findAll(ctx, s)
+			mirrors, gap, err := n.findAll(ctx, s, *partial)
 			if err != nil {
 				return err
 			}
-			if err := n.checkNoChain(ctx, s); err != nil {
-				return err
-			}
+			v := n.survey(ctx, s, mirrors)
+			n.leaveOutChains(v.links)
 			if err := n.checkLag(ctx, s, mirrors); err != nil {
 				return err
 			}
@@ -141,14 +164,19 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 			} else if err := checkComplete(now); err != nil && !*partial {
 				return fmt.Errorf("nothing was changed, because %w\nAdd --partial to do without them", err)
 			}
-			warnOfExpired(ctx, s, mirrors)
-			n.warnOfLinks(ctx, s, mirrors)
-			mirrors, err = n.run(ctx, s, mirrors, func(m *kafkaadmin.Mirror) mirror.Change {
+			r := request{ofTenant: mirror.Change{Action: mirror.Promote, Hold: n.hold}, ofTopic: func(m *kafkaadmin.Mirror) mirror.Change {
 				change := m.Change(mirror.Promote)
 				change.Fence = fences.byACL[m.Name]
 				change.Hold = n.hold
 				return change
-			}, mirror.Change{Action: mirror.Promote, Hold: n.hold})
+			}}
+			mirrors, err = n.ask(ctx, s, true, mirrors, r)
+			if err != nil {
+				return err
+			}
+			warnOfExpired(ctx, s, mirrors)
+			n.warnOfLinks(s, v, mirrors)
+			mirrors, err = n.run(ctx, s, mirrors, r)
 			if err != nil {
 				return err
 			}
@@ -158,7 +186,7 @@ func mirrorsPromote(f *pflag.FlagSet) session.Command {
 			defer s.PreviewNote(s.Execute)
 			defer fences.note(s)
 			defer n.noteTrouble(s, mirrors)
-			return errors.Join(gap, s.Print(mirrors, n.tables(mirrors)...))
+			return errors.Join(gap, s.Print(mirrors, n.tables(mirrors, n.standbys(v.rounds, n.whole, mirrors))...))
 		},
 	})
 }
@@ -170,15 +198,37 @@ func (m *mirrorScope) isOpen() bool {
 
 // findAll is findMirrors for a promotion, which must include every topic that the links select at this moment. gap names what the links
 // select and this cluster lacks. With a gap, no promotion may begin, so that is an error. But if some promotion has begun already, its
-// clients are waiting: the command then goes on, and reports the gap at its end.
-func (n *ending) findAll(ctx context.Context, s *session.Session) (mirrors []kafkaadmin.Mirror, gap, err error) {
+// clients are waiting: the command then goes on, and reports the gap at its end. Whole tenants that are not ready are left out.
+func (n *ending) findAll(ctx context.Context, s *session.Session, partial bool) (mirrors []kafkaadmin.Mirror, gap, err error) {
 	covered := coverage{scope: n.mirrorScope}
+	states, _ := n.readTenants(ctx, s) // findMirrors reports a failure.
+	hasBegun := lists.Index(states, func(t report.MirroredTenant) (tenant.Prefix, bool) { return t.Prefix, t.Is(mirror.Promoting) })
+	if s.Execute && !slices.ContainsFunc(states, func(t report.MirroredTenant) bool { return hasBegun[t.Prefix] }) {
+		covered.patience = s.Timeout
+	}
 	if n.isOpen() {
 		if _, err := covered.await(ctx, s); err != nil {
 			return nil, nil, err
 		}
 	}
 	mirrors, err = n.findMirrors(ctx, s)
+	for _, t := range slices.Concat(covered.without, covered.behind) {
+		switch {
+		case t.IsPartial && partial:
+		case t.IsPartial:
+			n.leaveOut(t.Name, t.Prefix, fmt.Errorf("%s; add --partial to do without them", t.Problem))
+		case hasProblem(t) && hasBegun[t.Prefix]:
+			n.leaveOut(t.Name, t.Prefix, fmt.Errorf("%s; its clients wait until it is promoted again, resumed or failed over", t.Problem))
+		case hasProblem(t):
+			n.leaveOut(t.Name, t.Prefix, errors.New(t.Problem))
+		case hasBegun[t.Prefix]:
+		case s.Execute:
+			n.leaveOut(t.Name, t.Prefix, fmt.Errorf("%s; wait with 'chancery mirrors list --wait', and run this command again", t.Pending))
+		default:
+			s.Say("warning: %s; its promotion would begin only when it has caught up", tenantname.Message(lagOf(t)))
+		}
+	}
+	mirrors = n.remaining(mirrors)
 	begun := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.HoldsClients() })
 	open := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) ||
 		slices.ContainsFunc(n.whole, func(t report.MirroredTenant) bool { return t.Is(mirror.Mirroring) })
@@ -186,8 +236,6 @@ func (n *ending) findAll(ctx context.Context, s *session.Session) (mirrors []kaf
 		others := "name '*' to promote the others"
 		if covered.unread {
 			others = "use 'chancery mirrors failover' if the source is lost"
-		} else if len(n.whole) > 0 {
-			others = "promote the other tenants with --tenant"
 		}
 		err = fmt.Errorf("nothing was changed, because %w\nSee 'chancery links describe', or %s", covered.gap, others)
 	}
@@ -198,7 +246,7 @@ func (n *ending) findAll(ctx context.Context, s *session.Session) (mirrors []kaf
 func leftBehind(ctx context.Context, s *session.Session, scope mirrorScope) error {
 	covered := coverage{scope: scope}
 	mirrors, err := covered.await(ctx, s)
-	errs := []error{err, covered.gap}
+	errs := []error{err, covered.lacks()}
 	for _, m := range mirrors {
 		if m.IsReadOnly() {
 			errs = append(errs, fmt.Errorf("topic %q has appeared meanwhile, and is still a mirror: run this command again", m.Name))
@@ -207,10 +255,10 @@ func leftBehind(ctx context.Context, s *session.Session, scope mirrorScope) erro
 	return errors.Join(errs...)
 }
 
-// checkLag waits for the mirrors to catch up, and fails after --timeout; a preview only warns. A promotion holds the writers back until all
-// is copied, so it must not begin with a long lag.
+// checkLag waits for the mirrors outside whole tenants to catch up, and fails after --timeout; a preview only warns. A promotion holds the
+// writers back until all is copied, so it must not begin with a long lag.
 func (n *ending) checkLag(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) error {
-	pending, err := untilCaughtUp(mirrors)
+	pending, err := untilCaughtUp(n.apart(n.remaining(mirrors)))
 	if pending == "" {
 		return err
 	}
@@ -220,7 +268,7 @@ func (n *ending) checkLag(ctx context.Context, s *session.Session, mirrors []kaf
 	}
 	began := time.Now()
 	_, err = n.await(ctx, s, func(mirrors []kafkaadmin.Mirror) (string, error) {
-		pending, err := untilCaughtUp(mirrors)
+		pending, err := untilCaughtUp(n.apart(mirrors))
 		if pending != "" && time.Since(began) > s.Timeout {
 			err = fmt.Errorf("nothing was changed, because %s: wait with 'chancery mirrors list --wait', or fail over if the source is gone", pending)
 		}
@@ -242,9 +290,15 @@ func mirrorsFailover(f *pflag.FlagSet) session.Command {
 			if err != nil {
 				return err
 			}
-			n.warnLeftOut(ctx, s, mirrors)
+			r := request{ofTopic: (*kafkaadmin.Mirror).Failover, ofTenant: mirror.Change{Action: mirror.FailOver}}
+			mirrors, err = n.ask(ctx, s, true, mirrors, r)
+			if err != nil {
+				return err
+			}
+			v := n.survey(ctx, s, mirrors)
+			n.warnOfStandbys(s, v, mirrors)
 			warnOfStaleCopies(s, mirrors)
-			warnOfStaleGroups(s, n.prefix, n.warnOfLinks(ctx, s, mirrors))
+			n.warnOfStaleGroups(s, n.warnOfLinks(s, v, mirrors))
 			if copied := n.copied(); len(copied) > 0 {
 				s.Note("The link fences %s at the source as soon as that answers, also if it still serves them.", phrase.Count(len(copied), "tenant"))
 			}
@@ -253,7 +307,10 @@ func mirrorsFailover(f *pflag.FlagSet) session.Command {
 			for _, m := range mirrors {
 				lagSeconds = max(lagSeconds, *cmp.Or(m.LagSeconds, new(float64)))
 			}
-			mirrors, err = n.run(ctx, s, mirrors, (*kafkaadmin.Mirror).Failover, mirror.Change{Action: mirror.FailOver})
+			for _, t := range v.standbys {
+				lagSeconds = max(lagSeconds, *cmp.Or(t.BehindSeconds(), new(float64)))
+			}
+			mirrors, err = n.run(ctx, s, mirrors, r)
 			if err != nil {
 				return err
 			}
@@ -261,7 +318,7 @@ func mirrorsFailover(f *pflag.FlagSet) session.Command {
 			if lagSeconds > 0 {
 				defer s.Note("What the source had until %s ago is here. Later writes may be missing even where NOT-COPIED is 0.", output.Estimate(lagSeconds))
 			}
-			losses := lists.Flat(mirrors, func(m kafkaadmin.Mirror) []kafkaadmin.FailoverLoss { return m.Losses() })
+			losses := lossesOf(mirrors, v.standbys)
 			if slices.ContainsFunc(losses, func(l kafkaadmin.FailoverLoss) bool { return l.NotCopied == nil || *l.NotCopied > 0 }) {
 				defer s.Note("If a mirror has never caught up, groups may have no offsets here. They skip records unless they have auto.offset.reset=earliest.")
 			}
@@ -280,6 +337,38 @@ func mirrorsFailover(f *pflag.FlagSet) session.Command {
 			}), aborted)
 		},
 	})
+}
+
+// warnOfStandbys says what a failover would lose of whole tenants, beyond their lag.
+func (n *ending) warnOfStandbys(s *session.Session, v survey, mirrors []kafkaadmin.Mirror) {
+	isTried := lists.Index(n.whole, func(t report.MirroredTenant) (tenant.Prefix, bool) { return t.Prefix, t.Trial != "" })
+	var unknown []string
+	for _, t := range v.standbys {
+		if isTried[t.Prefix] {
+			s.Say("warning: the trial of tenant %s is discarded first, so stop its clients; the age of its data, from before the trial, is %s",
+				t.Name, cmp.Or(secondsText(t.BehindSeconds()), "not known"))
+		} else if t.IsCopied && t.BehindMs < 0 && !hasProblem(t) {
+			unknown = append(unknown, t.Name)
+		}
+	}
+	if len(unknown) > 0 {
+		s.Say("warning: it is not known how far behind the copies of %s are, such as %s", phrase.Count(len(unknown), "tenant"), unknown[0])
+	}
+	v.standbys = lists.Filter(v.standbys, func(t report.Standby) bool { return !isTried[t.Prefix] })
+	n.warnLeftOut(s, v, mirrors)
+}
+
+// lossesOf returns what a failover leaves behind. That is not known for a tenant that the link no longer copies and the source still serves,
+// whatever an earlier failover has found.
+func lossesOf(mirrors []kafkaadmin.Mirror, standbys []report.Standby) []kafkaadmin.FailoverLoss {
+	isUncopied := lists.Index(standbys, func(t report.Standby) (tenant.Prefix, bool) { return t.Prefix, !t.IsCopied })
+	losses := lists.Flat(mirrors, func(m kafkaadmin.Mirror) []kafkaadmin.FailoverLoss { return m.Losses() })
+	for i, l := range losses {
+		if isUncopied[tenant.PrefixOf(l.Topic)] {
+			losses[i].NotCopied = nil
+		}
+	}
+	return losses
 }
 
 // noteTotalLoss points at the rows that matter, since a link of many tenants has thousands.
@@ -339,7 +428,7 @@ func warnOfStaleCopies(s *session.Session, mirrors []kafkaadmin.Mirror) {
 
 // warnOfLinks warns of the users, tenants and readers that the ending would leave behind. It returns the links that still copy something of
 // the scope.
-func (n *ending) warnOfLinks(ctx context.Context, s *session.Session, mirrors []kafkaadmin.Mirror) []report.MirrorLink {
+func (n *ending) warnOfLinks(s *session.Session, v survey, mirrors []kafkaadmin.Mirror) []report.MirrorLink {
 	running := lists.Index(n.copied(), func(t report.MirroredTenant) (string, bool) { return t.Link, true })
 	moving := map[string]bool{}
 	apart := map[string]bool{} // the links that mirror a topic on its own, and not as part of a whole tenant
@@ -348,20 +437,15 @@ func (n *ending) warnOfLinks(ctx context.Context, s *session.Session, mirrors []
 		running[m.Link] = running[m.Link] || m.IsMirror()
 		apart[m.Link] = apart[m.Link] || (m.IsMirror() && !m.WithTenant)
 	}
-	step, cancel := s.Step(ctx)
-	defer cancel()
-	links, _, _ := s.Admin.Links(step) // Tenants may not see links, and a failover must not depend on the answer.
-	links = slices.DeleteFunc(links, func(l report.MirrorLink) bool { return !running[l.Name] })
+	links := lists.Filter(v.links, func(l report.MirrorLink) bool { return running[l.Name] })
 	n.warnOfLeftBehind(s, links, apart)
-	if slices.ContainsFunc(links, func(l report.MirrorLink) bool { return l.CopiesTenants() }) {
-		n.warnOfReaders(ctx, s, moving)
-	}
+	n.warnOfReaders(s, v.rounds, moving)
 	return links
 }
 
-func warnOfStaleGroups(s *session.Session, of tenant.Prefix, links []report.MirrorLink) {
+func (n *ending) warnOfStaleGroups(s *session.Session, links []report.MirrorLink) {
 	for _, l := range links {
-		l.StaleGroups = slices.DeleteFunc(l.StaleGroups, func(g report.StaleGroup) bool { return !of.Owns(l.Prefix.Add(g.Group)) })
+		l.StaleGroups = slices.DeleteFunc(l.StaleGroups, func(g report.StaleGroup) bool { return !n.owns(l.Prefix.Add(g.Group)) })
 		switch {
 		case len(l.Groups.Include) == 0 && !l.CopiesTenants(): // The link copies no groups.
 		case len(l.StaleGroups) > 0:

@@ -97,22 +97,15 @@ func (n *fencing) note(s *session.Session) {
 		"chancery acls delete --deny --principal 'User:*' --operation write --topic %s --execute", phrase.Count(len(n.fenced), "topic"), shell.Word(topic))
 }
 
-// checkNoChain refuses to begin the promotion of a tenant whose source is itself only a standby of a third cluster. The promotion would
-// wait until the source's copy is promoted, and then fence it at once.
-func (n *ending) checkNoChain(ctx context.Context, s *session.Session) error {
-	tenants := lists.Filter(n.copied(), func(t report.MirroredTenant) bool { return t.Is(mirror.Mirroring) })
-	if len(tenants) == 0 {
-		return nil
-	}
-	ctx, cancel := s.Step(ctx)
-	defer cancel()
-	links, _, err := s.Admin.Links(ctx)
+// leaveOutChains leaves out the tenants whose source is itself only a standby of a third cluster. Their promotion would wait until the
+// source's copy is promoted, and then fence it at once.
+func (n *ending) leaveOutChains(links []report.MirrorLink) {
 	for _, l := range links {
-		for _, t := range tenants {
-			if k, found := lists.Find(l.Skipped, func(k report.Skipped) bool { return k.Name == report.FenceOfTenant(t.Name) }); found && t.Link == l.Name {
-				return fmt.Errorf("tenant %s cannot be promoted, because %s: promote the source first, or use 'chancery mirrors failover'", t.Name, k.Reason)
+		reasons := lists.Index(l.Skipped, func(k report.Skipped) (string, string) { return k.Name, k.Reason })
+		for _, t := range n.copied() {
+			if why := reasons[report.FenceOfTenant(t.Name)]; why != "" && t.Link == l.Name && t.Is(mirror.Mirroring) {
+				n.leaveOut(t.Name, t.Prefix, fmt.Errorf("it cannot be promoted, because %s: promote the source first, or use 'chancery mirrors failover'", why))
 			}
 		}
 	}
-	return err
 }

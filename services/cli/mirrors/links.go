@@ -73,6 +73,7 @@ func linksDescribe(*pflag.FlagSet) session.Command {
 				return err
 			}
 			s.WarnMissing(kafkaadmin.UnknownLags(mirrors))
+			standbys := kafkaadmin.Standbys(s.Admin.TenantRounds(ctx, []report.MirrorLink{l}), tenants, mirrors)
 			session.SortByShownName(s, mirrors, mirrorName)
 			rate := ""
 			if l.BytesPerSec > 0 {
@@ -87,9 +88,10 @@ func linksDescribe(*pflag.FlagSet) session.Command {
 			stale := output.TableOf(l.StaleGroups, "STALE-GROUP BEHIND", func(g report.StaleGroup) output.Row { return output.Row{tenantname.Name(g.Group), staleness(g)} })
 			return s.Print(struct {
 				report.MirrorLink
-				Mirrors []kafkaadmin.Mirror     `json:"mirrors"`
-				Tenants []report.MirroredTenant `json:"mirrored_tenants,omitempty"`
-			}{l, mirrors, tenants}, summary, tenantTable(tenants), mirrorTable(mirrors), skippedTable(l.Skipped), stale)
+				Mirrors  []kafkaadmin.Mirror     `json:"mirrors"`
+				Tenants  []report.MirroredTenant `json:"mirrored_tenants,omitempty"`
+				Standbys []report.Standby        `json:"standbys,omitempty"`
+			}{l, mirrors, tenants, standbys}, summary, tenantTable(tenants, standbys), mirrorTable(mirrors), skippedTable(l.Skipped), stale)
 		},
 	}
 }
@@ -125,9 +127,6 @@ func (l *linkFlags) add(f *pflag.FlagSet) {
 	l.configs = map[string]string{}
 	setting := func(name, short, usage string) {
 		f.FuncP(name, short, usage, func(text string) error {
-			if !strings.HasSuffix(usage, repeatable) {
-				delete(l.settings, name)
-			}
 			l.settings[name] = append(l.settings[name], text)
 			return kafkaadmin.SetLinkSetting(&mirror.Link{}, name, l.settings[name], time.Now())
 		})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -89,11 +91,11 @@ func copyTable(mirrors []kafkaadmin.Mirror) output.Table {
 }
 
 // tables shows the whole tenants, if there are any, and the topics.
-func (m *mirrorScope) tables(mirrors []kafkaadmin.Mirror) []output.Table {
+func (m *mirrorScope) tables(mirrors []kafkaadmin.Mirror, standbys []report.Standby) []output.Table {
 	if len(m.whole) == 0 {
 		return []output.Table{mirrorTable(mirrors)}
 	}
-	return []output.Table{tenantTable(m.whole), mirrorTable(mirrors)}
+	return []output.Table{tenantTable(m.whole, standbys), mirrorTable(mirrors)}
 }
 
 // noteTrouble says for each tenant and topic the first thing that keeps it from advancing.
@@ -117,54 +119,63 @@ func (m *mirrorScope) noteTrouble(s *session.Session, mirrors []kafkaadmin.Mirro
 func mirrorsList(f *pflag.FlagSet) session.Command {
 	var scope mirrorScope
 	partitions := f.BoolP("partitions", "p", false, "show each partition")
-	wait := f.Bool("wait", false, "first wait until all that the links select is at most "+kafkaadmin.CaughtUpLag.String()+" behind")
+	wait := f.Bool("wait", false, "first wait until all that the links select is at most "+report.CaughtUpLag.String()+" behind")
 	return scope.command(f, false, session.Command{
 		Use: "list [TOPIC...]", Short: "Show the mirrors, and how far they are behind",
 		Long: "LAG counts offsets. LAG-TIME is how long ago the mirror last had everything that the source had; TIME-LEFT estimates when\n" +
 			"it will have caught up. Topics whose mirror has ended stay in the list. " + session.PatternHelp,
 		Examples: []string{"mirrors list", "mirrors list 'orders.*' --partitions", "mirrors list --link old --wait"},
 		Run: func(ctx context.Context, s *session.Session, _ []string) error {
-			covered := coverage{scope: scope}
+			var lacks error
 			if *wait {
-				if _, err := scope.readLink(ctx, s); errors.Is(err, kerr.ResourceNotFound) {
+				covered := coverage{scope: scope, patience: math.MaxInt64}
+				if err := covered.awaitCaughtUp(ctx, s); err != nil {
 					return err
 				}
-				began := time.Now()
-				if _, err := scope.await(ctx, s, func(mirrors []kafkaadmin.Mirror) (string, error) {
-					if len(mirrors) < max(len(scope.topics), 1) && time.Since(began) < s.Timeout {
-						if tenants, _ := scope.readTenants(ctx, s); len(tenants) == 0 {
-							return "there is no such mirror yet", nil
-						}
-					}
-					if err := checkComplete(mirrors); err != nil {
-						return "", err
-					}
-					if pending, err := untilCaughtUp(mirrors); pending != "" || err != nil {
-						return pending, err
-					}
-					return covered.check(ctx, s, mirrors), nil
-				}); err != nil {
-					return err
-				}
+				lacks = covered.lacks()
 			}
 			mirrors, err := scope.find(ctx, s)
 			if err != nil {
-				return err
+				return errors.Join(lacks, err)
 			}
+			v := scope.survey(ctx, s, mirrors)
 			if !*wait {
-				scope.warnLeftOut(ctx, s, mirrors)
+				scope.warnLeftOut(s, v, mirrors)
 			}
 			s.WarnMissing(kafkaadmin.UnknownLags(mirrors))
 			switch {
 			case len(mirrors)+len(scope.whole) == 0:
 				s.Note("No mirrors.")
 			case *partitions:
-				return errors.Join(covered.gap, s.Print(mirrors, copyTable(mirrors)))
+				return errors.Join(lacks, s.Print(mirrors, copyTable(mirrors)))
 			}
 			defer scope.noteTrouble(s, mirrors)
-			return errors.Join(covered.gap, s.Print(mirrors, scope.tables(mirrors)...))
+			return errors.Join(lacks, s.Print(mirrors, scope.tables(mirrors, v.standbys)...))
 		},
 	})
+}
+
+// awaitCaughtUp is the wait of 'mirrors list --wait'. A whole tenant without a standby does not end it, and is among what the mirrors lack.
+func (c *coverage) awaitCaughtUp(ctx context.Context, s *session.Session) error {
+	scope := c.scope
+	if _, err := scope.readLink(ctx, s); errors.Is(err, kerr.ResourceNotFound) {
+		return err
+	}
+	began := time.Now()
+	_, err := scope.await(ctx, s, func(mirrors []kafkaadmin.Mirror) (string, error) {
+		scope.whole, _ = scope.readTenants(ctx, s) // check reports a failure.
+		if len(mirrors) < max(len(scope.topics), 1) && len(scope.whole) == 0 && time.Since(began) < s.Timeout {
+			return "there is no such mirror yet", nil
+		}
+		if err := checkComplete(scope.apart(mirrors)); err != nil {
+			return "", err
+		}
+		if pending, err := untilCaughtUp(scope.apart(mirrors)); pending != "" || err != nil {
+			return pending, err
+		}
+		return c.check(ctx, s, mirrors), nil
+	})
+	return err
 }
 
 // verified is the result of verify for one partition.
@@ -217,8 +228,8 @@ func mirrorsVerify(f *pflag.FlagSet) session.Command {
 			if err == nil && len(mirrors) == 0 {
 				err = errors.New("there is no mirror to verify: see 'chancery mirrors list'")
 			}
-			if covered.gap != nil && err == nil {
-				err = fmt.Errorf("%w that %w", session.ErrFound, covered.gap)
+			if lacks := covered.lacks(); lacks != nil && err == nil {
+				err = fmt.Errorf("%w that %w", session.ErrFound, lacks)
 			}
 			var results []verified
 			errs := []error{err}
@@ -249,17 +260,6 @@ func mirrorsVerify(f *pflag.FlagSet) session.Command {
 	})
 }
 
-// changeMirrors asks for one change of each topic, together with the given changes of whole tenants, which stand in for those of the tenants'
-// topics. It returns the names for which the change was accepted.
-func changeMirrors(ctx context.Context, s *session.Session, validateOnly bool, mirrors []kafkaadmin.Mirror,
-	change func(*kafkaadmin.Mirror) mirror.Change, tenants []mirror.Change,
-) ([]string, error) {
-	ctx, cancel := s.Step(ctx)
-	defer cancel()
-	changes := output.Map(mirrors, func(m kafkaadmin.Mirror) mirror.Change { return change(&m) })
-	return s.Admin.ChangeMirrors(ctx, validateOnly, kafkaadmin.WithTenants(changes, tenants)...)
-}
-
 // switchCommand completes the commands pause and resume, which take effect at once and need no preview, since each takes the other back.
 func switchCommand(f *pflag.FlagSet, spec session.Command, status string, change func(*kafkaadmin.Mirror) mirror.Change,
 	ofTenants func(*mirrorScope) []mirror.Change,
@@ -273,7 +273,10 @@ func switchCommand(f *pflag.FlagSet, spec session.Command, status string, change
 		}
 		// A link or a pattern stands for the topics that are still mirrors.
 		mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return !m.IsMirror() && !slices.Contains(args, m.Name) })
-		changed, err := changeMirrors(ctx, s, s.DryRun, mirrors, change, ofTenants(&scope))
+		ctx, cancel := s.Step(ctx)
+		defer cancel()
+		changes := output.Map(mirrors, func(m kafkaadmin.Mirror) mirror.Change { return change(&m) })
+		changed, err := s.Admin.ChangeMirrors(ctx, s.DryRun, kafkaadmin.WithTenants(changes, ofTenants(&scope))...)
 		return s.Done("TOPIC", status, err, changed...)
 	}
 	return scope.command(f, true, spec)
@@ -281,10 +284,8 @@ func switchCommand(f *pflag.FlagSet, spec session.Command, status string, change
 
 // resumptions returns the changes of whole tenants for 'mirrors resume'. A fenced tenant takes writes again only if --tenant names it.
 func (m *mirrorScope) resumptions() []mirror.Change {
-	if m.tenant != "" && len(m.whole) == 1 && m.whole[0].Is(mirror.Fenced) {
-		return changesOf(m.whole, mirror.Change{Action: mirror.Unfence})
-	}
-	return changesOf(m.copied(), mirror.Change{Action: mirror.Resume})
+	fenced := lists.Filter(m.whole, func(t report.MirroredTenant) bool { return t.Is(mirror.Fenced) && m.named[t.Prefix] != "" })
+	return append(changesOf(fenced, mirror.Change{Action: mirror.Unfence}), changesOf(m.copied(), mirror.Change{Action: mirror.Resume})...)
 }
 
 func mirrorsPause(f *pflag.FlagSet) session.Command {

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // This file has 'mirrors resync', and what it shares with 'mirrors reverse'. Both make local logs fit those of a link's source, and may
@@ -31,21 +32,22 @@ type repairing struct {
 }
 
 func (r *repairing) flags(f *pflag.FlagSet) {
-	f.StringVar(&r.save, "save", "", "first write the dropped records to the new `FILE`, for 'chancery produce' (default: a file in ~/.local/state/chancery)")
+	f.StringVar(&r.save, "save", "", "first write the dropped records to the new `FILE`, for 'mirrors recover' (default: a file in ~/.local/state/chancery)")
 	f.BoolVar(&r.discard, "discard", false, "do not save the dropped records")
 }
 
 // run shows the plans, and with --execute carries them out: it has the cluster validate them, saves the records that will be dropped,
-// and only then sends the changes. tenants has the changes of whole tenants. The plan for a topic of such a tenant is sent as a part of
-// the tenant's change.
-func (r *repairing) run(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan, tenants []mirror.Change) error {
-	repairs := lists.Flat(plans, func(p kafkaadmin.RepairPlan) []kafkaadmin.Repair { return p.Repairs })
+// and only then sends the changes. tenants has those that are reversed whole. The plan for a topic of such a tenant is sent as a part of
+// the tenant's change, and a tenant for which that is refused is left out of the scope.
+func (r *repairing) run(ctx context.Context, s *session.Session, scope *mirrorScope, plans []kafkaadmin.RepairPlan, tenants map[tenant.Prefix]string) error {
+	remaining := func() []kafkaadmin.RepairPlan {
+		return lists.Filter(plans, func(p kafkaadmin.RepairPlan) bool { return scope.owns(p.Change.Topic) })
+	}
+	repairsOf := func(p kafkaadmin.RepairPlan) []kafkaadmin.Repair { return p.Repairs }
+	repairs := lists.Flat(plans, repairsOf)
 	change := func(validateOnly bool) error {
-		ctx, cancel := s.Step(ctx)
-		defer cancel()
 		changes := output.Map(plans, func(p kafkaadmin.RepairPlan) mirror.Change { return p.Change })
-		_, err := s.Admin.ChangeMirrors(ctx, validateOnly, kafkaadmin.WithTenants(changes, tenants)...)
-		return err
+		return scope.change(ctx, s, validateOnly, changes, tenantChanges(mirror.Reverse, scope.link, tenants), tenants)
 	}
 	s.ShowCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 		return s.Admin.Cost(ctx, kafkaadmin.RepairLosses(repairs)...), nil
@@ -57,13 +59,14 @@ func (r *repairing) run(ctx context.Context, s *session.Session, plans []kafkaad
 		if err := change(true); err != nil {
 			return err
 		}
-		if err := r.saveDropped(ctx, s, plans); err != nil {
+		if err := r.saveDropped(ctx, s, remaining()); err != nil {
 			return fmt.Errorf("no record was dropped, because they could not be saved: %w", err)
 		}
 		if err := change(false); err != nil {
 			return err
 		}
 	}
+	repairs = lists.Flat(remaining(), repairsOf)
 	if len(repairs)+len(tenants) > 0 {
 		defer s.PreviewNote(s.Execute)
 	}
@@ -120,7 +123,7 @@ func mirrorsResync(f *pflag.FlagSet) session.Command {
 			if err != nil {
 				return err
 			}
-			return r.run(ctx, s, plans, nil)
+			return r.run(ctx, s, &scope, plans, nil)
 		},
 	})
 }

@@ -2,8 +2,10 @@ package mirrors
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 
@@ -13,14 +15,15 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/phrase"
-	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/records"
 	"chancery.example/chancery.git/services/cli/session"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // A resync or a reversal cuts a local log back to where it agrees with the source's. The committed records that readers lose by that
-// may exist nowhere else, so this file first saves them to a file that 'chancery produce' can read.
+// may exist nowhere else, so this file first saves them to a file that 'mirrors recover' and 'chancery produce' can read.
 
 // lostSpans returns, for each partition that loses records, the range of offsets in which they lie.
 func lostSpans(p *kafkaadmin.RepairPlan) browse.Cursor {
@@ -33,19 +36,23 @@ func withLosses(plans []kafkaadmin.RepairPlan) []kafkaadmin.RepairPlan {
 	return slices.DeleteFunc(slices.Clone(plans), func(p kafkaadmin.RepairPlan) bool { return len(lostSpans(&p)) == 0 })
 }
 
-// checkSaving tries what saveDropped needs: the right to read, and a new file. A protected topic's records are never discarded.
-func (r *repairing) checkSaving(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan) error {
-	plans = withLosses(plans)
+// checkSaving tries what saveDropped needs of a topic, which is the right to read. A protected topic's records are never discarded.
+func (r *repairing) checkSaving(ctx context.Context, s *session.Session, p *kafkaadmin.RepairPlan) error {
+	ctx, cancel := s.Step(ctx)
+	defer cancel()
 	if r.discard {
-		return checkUnprotected(ctx, s, output.Map(plans, func(p kafkaadmin.RepairPlan) string { return p.Change.Topic }))
+		return checkUnprotected(ctx, s, p.Change.Topic)
 	}
-	for _, p := range plans {
-		first := browse.Query{Topic: p.Change.Topic, Resume: lostSpans(&p), Uncommitted: true, MaxRecords: 1}
-		if _, err := browse.Scan(ctx, s.Client, first, func(*browse.Record) error { return nil }); err != nil {
-			return fmt.Errorf("the records to save cannot be read: %w", err)
-		}
+	first := browse.Query{Topic: p.Change.Topic, Resume: lostSpans(p), Uncommitted: true, MaxRecords: 1}
+	if _, err := browse.Scan(ctx, s.Client, first, func(*browse.Record) error { return nil }); err != nil {
+		return fmt.Errorf("the records to save cannot be read: %w", err)
 	}
-	if len(plans) == 0 || r.save == "" {
+	return nil
+}
+
+// checkFile tries whether the file of --save can be created.
+func (r *repairing) checkFile() error {
+	if r.save == "" {
 		return nil
 	}
 	f, err := createNew(r.save)
@@ -55,12 +62,10 @@ func (r *repairing) checkSaving(ctx context.Context, s *session.Session, plans [
 	return errors.Join(f.Close(), os.Remove(r.save))
 }
 
-func checkUnprotected(ctx context.Context, s *session.Session, topics []string) error {
-	configs, err := s.Admin.ConfigsOf(ctx, kafkaadmin.TopicResource, topics, string(configdef.DeletionProtectionEnable))
-	for _, topic := range topics {
-		if configdef.DeletionProtectionEnable.In(kafkaadmin.Values(configs[topic])) {
-			return fmt.Errorf("topic %q has %s=true, so its records must be saved: leave out --discard", topic, configdef.DeletionProtectionEnable)
-		}
+func checkUnprotected(ctx context.Context, s *session.Session, topic string) error {
+	configs, err := s.Admin.ConfigsOf(ctx, kafkaadmin.TopicResource, []string{topic}, string(configdef.DeletionProtectionEnable))
+	if configdef.DeletionProtectionEnable.In(kafkaadmin.Values(configs[topic])) {
+		return fmt.Errorf("topic %q has %s=true, so its records must be saved: leave out --discard", topic, configdef.DeletionProtectionEnable)
 	}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return nil // Whoever may not see a topic's configs could always reverse it.
@@ -97,7 +102,10 @@ func (r *repairing) saveDropped(ctx context.Context, s *session.Session, plans [
 	}
 	out := records.NewJSONWriter(f)
 	for i := 0; i < len(plans) && err == nil; i++ {
-		err = writeLost(ctx, s, out, &plans[i])
+		err = describeDropped(f, out, &plans[i])
+		if err == nil {
+			err = writeLost(ctx, s, out, &plans[i])
+		}
 	}
 	err = errors.Join(err, out.Flush(), f.Sync(), f.Close())
 	if err != nil {
@@ -105,6 +113,38 @@ func (r *repairing) saveDropped(ctx context.Context, s *session.Session, plans [
 	}
 	s.Say("Saved %s to %s.", phrase.Count(out.Written(), "record"), path)
 	return nil
+}
+
+// savedLine is what 'mirrors recover' needs to know of a line of the file. Most lines are records. One with Dropped comes before those of a
+// topic that a reversal has deleted. Its first key is not the topic, so that a search for a topic's records by their beginning misses it.
+type savedLine struct {
+	Dropped *droppedTopic `json:"dropped,omitempty"`
+	Topic   string        `json:"topic"`
+}
+
+// droppedTopic has what it takes to create a topic again.
+type droppedTopic struct {
+	Partitions int32             `json:"partitions"`
+	Configs    map[string]string `json:"configs,omitempty"`
+	// DeletedAtSource says that its tenant has deleted it in the new primary, so that its records are not missed there.
+	DeletedAtSource bool `json:"deleted_at_source,omitempty"`
+}
+
+func holdsSchemas(topic string) bool {
+	return tenant.PrefixOf(topic).Cut(topic) == configdef.SchemaTopic
+}
+
+// describeDropped writes the line for a topic that is deleted, behind what out has written to the same file. A registry creates its own topic.
+func describeDropped(file io.Writer, out *records.Writer, plan *kafkaadmin.RepairPlan) error {
+	c := plan.Change
+	if c.Action != mirror.Drop || holdsSchemas(c.Topic) {
+		return nil
+	}
+	if err := out.Flush(); err != nil {
+		return err
+	}
+	dropped := &droppedTopic{Partitions: int32(len(plan.Repairs)), Configs: plan.Configs, DeletedAtSource: c.DeletedAtSource}
+	return json.NewEncoder(file).Encode(savedLine{dropped, c.Topic})
 }
 
 // writeLost reads past a mirror's open transactions, since committed records can lie behind them. It leaves out the aborted ones.

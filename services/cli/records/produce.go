@@ -48,6 +48,8 @@ type produceFlags struct {
 	recordReader
 	acks, compression, partitioner string
 	create                         bool
+	// saved, if set, is read in place of standard input.
+	saved io.Reader
 }
 
 // Produce defines 'chancery produce'.
@@ -197,7 +199,10 @@ func (p *produceFlags) send(ctx context.Context, s *session.Session, target kafk
 		s.Note("Checked %s.", phrase.Count(sent, "record"))
 		return s.DoneUnless(err, "TOPIC", session.StatusValid, target.Topic)
 	}
-	return d.report(s, sent, err)
+	if p.saved != nil {
+		return d.outcome(s, sent, err)
+	}
+	return d.report(s, d.outcome(s, sent, err))
 }
 
 // checkSize is for a dry run. What compression saves, only the cluster can judge.
@@ -221,6 +226,9 @@ func (p *produceFlags) feed(ctx context.Context, s *session.Session, values []st
 	}
 	if len(values) > 0 {
 		return nil
+	}
+	if p.saved != nil {
+		return p.records(p.saved, send)
 	}
 	typed := output.IsTerminal(s.Cmd.InOrStdin())
 	if typed {
@@ -378,7 +386,8 @@ func (d *delivery) watch(ctx context.Context, s *session.Session, out *producer)
 	return nil
 }
 
-func (d *delivery) report(s *session.Session, sent int64, inputErr error) error {
+// outcome returns the first failure, and says how far the sending has come by then.
+func (d *delivery) outcome(s *session.Session, sent int64, inputErr error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	err := d.err
@@ -386,8 +395,14 @@ func (d *delivery) report(s *session.Session, sent int64, inputErr error) error 
 		err = inputErr
 	}
 	if err != nil && sent > 0 {
-		defer s.Say("Stopped with %s sent and %d acknowledged.", phrase.Count(sent, "record"), d.acknowledged)
+		s.Say("Stopped with %s sent and %d acknowledged.", phrase.Count(sent, "record"), d.acknowledged)
 	}
+	return err
+}
+
+func (d *delivery) report(s *session.Session, err error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	rows := slices.SortedFunc(maps.Values(d.partitions), func(a, b *delivered) int { return cmp.Compare(a.Partition, b.Partition) })
 	return session.List(s, "records in the input", rows, err, "PARTITION RECORDS FIRST-OFFSET LAST-OFFSET", func(p *delivered) output.Row {
 		return output.Row{p.Shown(), p.Records, p.FirstOffset, p.LastOffset}

@@ -1,9 +1,11 @@
 package schemas
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"slices"
@@ -71,23 +73,44 @@ func importRegistry(ctx context.Context, s *session.Session, r, source *browse.R
 	return err
 }
 
-// importFile goes on with the other registries if one fails.
 func importFile(ctx context.Context, s *session.Session, cluster *browse.Registry, path string) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return fmt.Errorf("expected a URL such as https://host:8081, or a file of saved records: %w", err)
 	}
 	defer file.Close()
-	dropped, err := browse.ReadDropped(file)
-	if err != nil {
+	all, err := importDropped(ctx, s, cluster, file)
+	if err != nil && len(all) == 0 {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	var all []browse.ImportStep
+	err = errors.Join(err, printImport(s, all))
+	if err == nil && len(all) == 0 {
+		s.Note("The file has no schema that is missing here.")
+	}
+	return err
+}
+
+// ImportSaved is 'schemas import' for lines that a reversal has saved, into the cluster's own registries. It prints nothing.
+func ImportSaved(ctx context.Context, s *session.Session, lines io.Reader) error {
+	cluster, err := s.Registry(ctx, "")
+	if err != nil || cluster == nil {
+		return cmp.Or(err, errors.New("the cluster names no schema registry for this listener: see schema.registry.listeners on its gateways"))
+	}
+	_, err = importDropped(ctx, s, cluster, lines)
+	return err
+}
+
+// importDropped goes on with the other registries if one fails.
+func importDropped(ctx context.Context, s *session.Session, cluster *browse.Registry, lines io.Reader) (all []browse.ImportStep, _ error) {
+	dropped, err := browse.ReadDropped(lines)
+	if err != nil {
+		return nil, err
+	}
 	var failures []error
 	for _, topic := range slices.Sorted(maps.Keys(dropped)) {
 		r, name := cluster.Of(topic)
 		if name != configdef.SchemaTopic {
-			return session.Usagef("%s has a tenant's schemas, which go to the cluster's own registries: name no other", path)
+			return nil, session.Usagef("the file has a tenant's schemas, which go to the cluster's own registries: name no other")
 		}
 		steps, err := r.PlanDropped(ctx, dropped[topic])
 		if err == nil && s.Execute {
@@ -101,11 +124,7 @@ func importFile(ctx context.Context, s *session.Session, cluster *browse.Registr
 			all = append(all, step)
 		}
 	}
-	err = errors.Join(append(failures, printImport(s, all))...)
-	if err == nil && len(all) == 0 {
-		s.Note("The file has no schema that is missing here.")
-	}
-	return err
+	return all, errors.Join(failures...)
 }
 
 func printImport(s *session.Session, steps []browse.ImportStep) error {

@@ -29,6 +29,8 @@ const (
 	NewKeys
 	// ExposedProducers is to report the producers whose transactions can hang.
 	ExposedProducers
+	// Trials is to keep what was copied of a tenant while its standby is tried.
+	Trials
 	// BackupConfirmation is to let no record expire until the restore of a metadata backup is confirmed.
 	BackupConfirmation
 	// GivenUpDirs is to keep lost log directories from registering again.
@@ -50,6 +52,7 @@ func (f Feature) need() need {
 		Membership:         {release{1, 1}, configdef.AllServices, "run beside this release"},
 		NewKeys:            {release{1, 2}, configdef.AllServices, "read this release's keys"},
 		ExposedProducers:   {release{1, 2}, configdef.Gateway, "report exposed producers"},
+		Trials:             {release{1, 2}, configdef.AllServices, "try a standby"},
 		BackupConfirmation: {release{1, 2}, configdef.Storaged | configdef.Tiering, "wait for the confirmation of a restored backup"},
 		GivenUpDirs:        {release{1, 2}, configdef.Controllerd | configdef.Gateway, "keep lost directories out"},
 		FirstStoreAnswer:   {release{1, 2}, configdef.Tiering, "report that the store has yet to answer"},

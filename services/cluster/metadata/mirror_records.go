@@ -85,3 +85,23 @@ func StoreTenantLedger(image Reader, p tenant.Prefix, ledger map[string]string) 
 	}
 	return records
 }
+
+// StoreTrialOffsets saves the offsets that a tenant's groups have before its trial.
+func StoreTrialOffsets(image Reader, p tenant.Prefix, offsets []mirror.GroupOffset) []metarecord.Record {
+	records := RemoveTrialOffsets(image, p)
+	configs := mirror.EncodeOffsets(offsets)
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		records = append(records, mirrorRecord(mirror.TrialResource(p), key, new(configs[key])))
+	}
+	return records
+}
+
+// TrialOffsets returns what StoreTrialOffsets has saved.
+func TrialOffsets(image Reader, p tenant.Prefix) ([]mirror.GroupOffset, error) {
+	return mirror.ParseOffsets(image.Config(ResourceMirror, mirror.TrialResource(p)))
+}
+
+// RemoveTrialOffsets removes what StoreTrialOffsets has saved.
+func RemoveTrialOffsets(image Reader, p tenant.Prefix) []metarecord.Record {
+	return removeMirrorResource(image, mirror.TrialResource(p))
+}

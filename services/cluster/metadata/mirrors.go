@@ -85,10 +85,37 @@ func CheckServedHere(image Reader, p tenant.Prefix) error {
 	switch {
 	case t == nil || !state.IsElsewhere():
 		return nil
+	case state.IsAt(mirror.TrialOpen):
+		return fmt.Errorf("tenant %s is %w; this is a trial of its standby, where it can only read, append and create topics", t.Name, ErrServedElsewhere)
 	case state.IsCopied():
 		return fmt.Errorf("tenant %s is %w; this is its standby, where it can only read", t.Name, ErrServedElsewhere)
 	}
 	return fmt.Errorf("tenant %s is %w; it is fenced here, where it can only read and revoke", t.Name, ErrServedElsewhere)
+}
+
+// CheckMayCreate is CheckServedHere for new topics and schemas, which a tenant can also create during a trial.
+func CheckMayCreate(image Reader, p tenant.Prefix) error {
+	if image.Mirrors().Tenant(p).IsAt(mirror.TrialOpen) {
+		return nil
+	}
+	return CheckServedHere(image, p)
+}
+
+// LimitedUsage is what a tenant has in the metadata, without its deleted copies, which do not count towards its limits.
+func LimitedUsage(image Reader, p tenant.Prefix) tenant.Amounts {
+	used := image.TenantUsage(p)
+	if !image.Mirrors().Tenant(p).IsCopied() {
+		return used
+	}
+	for t := range image.TopicsOf(p) {
+		if image.Mirrors().Topic(t.ID).IsDeletedCopy() {
+			topic := TopicCharge(t.Name, len(t.Partitions))
+			configs := ConfigCharge(ConfigResource{Type: ResourceTopic, Name: t.Name}, image.Config(ResourceTopic, t.Name))
+			used.Add(&topic.Amounts, -1)
+			used.Add(&configs.Amounts, -1)
+		}
+	}
+	return used
 }
 
 // MirrorTopics returns the ids of the topics whose states may have changed, in no order.

@@ -39,7 +39,7 @@ func (r ConfigResource) BelongsTo(t *tenant.Tenant) bool {
 	case ResourcePast:
 		return r.Name == pastOf(t.Prefix)
 	case ResourceMirror:
-		return r.Name == mirror.TenantResource(t.Prefix)
+		return r.Name == mirror.TenantResource(t.Prefix) || r.Name == mirror.TrialResource(t.Prefix)
 	default:
 		return false
 	}

@@ -73,7 +73,12 @@ func rootCommand(args ...string) *cobra.Command {
 		SilenceUsage:  true,
 		Args:          session.NoArgs,
 		// It runs before every subcommand.
-		PersistentPreRunE: session.RefusePastedFlags,
+		PersistentPreRunE: func(c *cobra.Command, rest []string) error {
+			if err := session.RefusePastedFlags(c, rest); err != nil {
+				return err
+			}
+			return session.RefuseRepeatedFlags(c, args)
+		},
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := c.Help(); err != nil {
 				return session.Failed(err)

@@ -29,6 +29,8 @@ func TestUsage(t *testing.T) {
 		{"galeway", exitUsage, []string{`unknown command "galeway"`, "gateway", "See 'chancery --help'"}},
 		{"consumer-groups --list", exitUsage, []string{"did you mean 'chancery groups'?"}},
 		{"playground roll storage-1 –dry-run --data " + dir, exitUsage, []string{"typographic dash: write --dry-run"}},
+		{"mirrors list --link a --link b", exitUsage, []string{"--link is given more than once"}},
+		{"groups list -t a --topic b", exitUsage, []string{"--topic is given more than once"}},
 		{"gateway", exitUsage, []string{"expected --config FILE.properties", "See 'chancery gateway --help'"}},
 		{"gateway list", exitUsage, []string{"did you mean 'chancery gateways list'?"}},
 		{"gateway list -b localhost:9092", exitUsage, []string{"did you mean 'chancery gateways list'?"}},

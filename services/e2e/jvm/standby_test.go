@@ -193,8 +193,9 @@ func TestTenantsFailOverReturnAndMove(t *testing.T) {
 		s.operator(line).never(`keeps its own retention`)
 	}
 	saved, prefix := s.saved()
+	s.operator("chancery schemas import surplus.jsonl --execute --context west") // All tenants have lost one.
 	for _, line := range s.guide("Bring back what was lost") {
-		s.operator(strings.ReplaceAll(line, "_t4k3x9q-", prefix))
+		s.operator(strings.ReplaceAll(line, "--tenant acme", prefix+"orders"))
 	}
 	s.asTenant("acme", west, "chancery schemas show orders-value").says(`"later"`)
 

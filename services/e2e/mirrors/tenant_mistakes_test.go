@@ -35,30 +35,31 @@ func TestTenantsDeleteAndRecreate(t *testing.T) {
 	east.Run("tenants delete phoenix --delete-topics")
 	east.addTenant("phoenix")
 	west.awaitOutput("links describe east", "phoenix (recreated)", true)
-	wantOutput(t, west.Run("mirrors failover --link east"), `selects 1 tenant that it does not mirror.*another tenant has its name`)
+	wantOutput(t, west.Run("mirrors failover --link east"), `does not copy tenant phoenix: another tenant has its name`)
 	west.Run("tenants delete phoenix --delete-topics")
 
 	east.Run("topics delete @acme/gone @acme/again")
 	east.Run("topics create @acme/again -p 1")
 	east.as("acme").write("again", 0, "new")
-	west.awaitOutput("mirrors list @acme/gone", "stopped", true)
-	west.awaitOutput("mirrors list @acme/again --partitions", "has the id", true)
-	wantOutput(t, west.Run("mirrors resync --link east --execute"), `deleted topic "@acme/gone"`)
-	west.Run("topics delete @acme/gone")
+	west.awaitOutput("links describe east", "its copy stays until", true)
+	wantIn(t, west.Run("mirrors list --link east --wait"), "!@acme/gone")
+	wantIn(t, west.Run("topics list"), "@acme/gone")
+	wantIn(t, west.Run("diagnose"), "!WARNING")
 	west.Run("mirrors promote --link east --execute")
 	west.as("acme").wantValues("again", "new")
+
+	wantIn(t, west.Run("topics list"), "!@acme/gone")
 
 	west.Run("topics delete @acme/again")
 	west.Run("topics create @acme/again -p 1")
 	east.linkTo(west, "--tenants '.*'")
-	east.refuses("chancery mirrors reverse --link west --execute", "delete it here")
-	east.awaitTenant("phoenix", mirror.Mirroring)
-	east.Run("topics delete @acme/again")
-	east.Run("mirrors reverse --link west --execute")
+	wantOutput(t, east.Run("mirrors reverse --link west --save surplus.jsonl --execute"), `^@acme/again:0 +delete +1 `)
 	east.catchUp(west)
+	east.as("acme").wantValues("again")
+	wantIn(t, east.Run("mirrors recover surplus.jsonl --execute -b "+west.address), "the tenant has deleted it")
 }
 
-func TestATrialIsDiscarded(t *testing.T) {
+func TestATenantsFailoverIsUndone(t *testing.T) {
 	slots.Parallel(t)
 	east, west := startPlatforms(t, nil, nil)
 	east.addTenant("acme", "orders")
@@ -68,7 +69,11 @@ func TestATrialIsDiscarded(t *testing.T) {
 	west.setUser("@acme/tester", "trial")
 	east.awaitTenant("acme", mirror.Fenced)
 
-	west.follow("tasks/disaster-recovery.md", "Try one tenant", strings.NewReplacer("--context east", "-b "+east.address, "--context west", "-b "+west.address))
+	west.Run("topics create @acme/reports -p 1")
+	east.Run("mirrors resume --tenant acme")
+	west.refuses("chancery mirrors list --link east --wait", "both clusters serve it")
+	west.Run("mirrors reverse --link east --tenant acme --discard --execute")
+	wantIn(t, west.Run("topics list"), "!@acme/reports")
 	east.as("acme").write("orders", 0, "real")
 	west.catchUp(east)
 	west.as("acme").wantValues("orders", "real")
@@ -87,7 +92,7 @@ func TestASecondStandbyNoticesTheFirstOnesTakeover(t *testing.T) {
 	west.as("acme").write("orders", 0, "a")
 	north.awaitOutput("diagnose", "has taken it over", true)
 	north.refuses("chancery mirrors promote --link east --execute", "has taken it over")
-	wantOutput(t, north.Run("mirrors failover --link east"), `warning: tenant acme does not follow`)
+	wantOutput(t, north.Run("mirrors failover --link east"), `warning: tenant acme has no whole standby`)
 
 	// The two standbys now form a chain, whose end cannot fence the primary.
 	east.linkTo(west, "--tenants '.*'")
@@ -184,5 +189,5 @@ func TestAFailoverIsRepeatedWithoutItsSource(t *testing.T) {
 	east.all.Stop()
 	west.refuses("chancery mirrors promote --link east --tenant acme --execute", "if the source is lost")
 	west.Run("mirrors failover --link east --execute")
-	wantIn(t, west.Run("mirrors failover --link east --execute"), "!does not mirror")
+	wantIn(t, west.Run("mirrors failover --link east --execute"), "!does not copy")
 }

@@ -26,6 +26,19 @@ const (
 	AlterLink  Action = "alter-link"
 	// DeleteLink is refused while the link has topics whose mirror has not ended.
 	DeleteLink Action = "delete-link"
+	// Rebind gives a link the Change.Link.SourceClusterID of a cluster that has fenced the link's former tenants here. A reversal asks for it
+	// when the old primary was built again.
+	Rebind Action = "rebind"
+)
+
+// The actions that are only for a tenant that is copied. They need the right to change it.
+const (
+	// Try begins a trial; see TrialStage. It takes Change.BehindMs.
+	Try Action = "try"
+	// Discard ends a trial, and drops all that it has written.
+	Discard Action = "discard"
+	// Drop is no change of its own, but the action of each of Change.Dropped.
+	Drop Action = "drop"
 )
 
 // The actions on a topic. They need Alter on the topic.
@@ -69,6 +82,11 @@ const (
 	FollowTenant Action = "follow-tenant"
 	// ConfirmFence notes that the source of a tenant that has failed over needs no more fence. It takes Epoch.
 	ConfirmFence Action = "confirm-fence"
+	// FollowDeletion says that the source has the deletion of a tenant's topic, Change.SourceID, on record. The mirror becomes a deleted
+	// copy, and with Change.Delete it is deleted. One that the operator wants to keep only stops.
+	FollowDeletion Action = "follow-deletion"
+	// AdvanceTrial ends the stage Change.Trial of the trial of Change.Tenant that began at Change.TrialMs. For TrialBeginning it takes Offsets.
+	AdvanceTrial Action = "advance-trial"
 	// RaiseEpochs lifts the partitions' leader epochs above their SourceEpoch, since a leader refuses batches of a later epoch.
 	RaiseEpochs Action = "raise-epochs"
 	// StopPartitions ends the copying of partitions until a Resync. Their Stop says why.
@@ -123,11 +141,23 @@ type Change struct {
 	// By and Epoch are those of the cluster whose link asks for a tenant's Fence or Unfence; see Tenant.Epoch.
 	By    string `json:"by,omitempty"`
 	Epoch int32  `json:"epoch,omitempty"`
+	// Dropped has the topics that the Reverse of a tenant deletes, because the source lacks them or has others of their names. Each takes
+	// TopicID and DeletedAtSource. They are apart from Topics, so that a controller of release 1.1 leaves them fenced.
+	Dropped map[string]Change `json:"dropped,omitempty"`
+	// DeletedAtSource says that the source has the topic's deletion on record.
+	DeletedAtSource bool `json:"deleted_at_source,omitempty"`
+	Delete          bool `json:"delete,omitempty"`
+
+	// BehindMs is how far the copy of a tenant is behind when its trial is asked for; nil if that is not known.
+	BehindMs *int64        `json:"behind_ms,omitempty"`
+	Trial    TrialStage    `json:"trial,omitempty"`
+	TrialMs  int64         `json:"trial_ms,omitempty"`
+	Offsets  []GroupOffset `json:"offsets,omitempty"`
 }
 
 // NamesTopic reports whether the change takes Topic. The others change a link or a tenant.
 func (c *Change) NamesTopic() bool {
-	return c.Tenant == "" && !slices.Contains([]Action{CreateLink, AlterLink, DeleteLink, Identify, Remember}, c.Action)
+	return c.Tenant == "" && !slices.Contains([]Action{CreateLink, AlterLink, DeleteLink, Rebind, Identify, Remember}, c.Action)
 }
 
 // DropsRecords reports whether a Resync removes records here. Recreating the topic and cutting a partition always do. Skipping a gap, to a new
@@ -167,17 +197,25 @@ func Request(validateOnly bool, changes ...Change) *kmsg.IncrementalAlterConfigs
 	for _, c := range changes {
 		text, _ := json.Marshal(c) // It holds only strings and integers.
 		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: ResourceType, ResourceName: c.Topic}
-		for len(text) > 0 {
-			n := min(len(text), MaxValueBytes)
-			for n < len(text) && !utf8.RuneStart(text[n]) {
-				n--
-			}
-			r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: ChangeKey, Value: new(string(text[:n]))})
-			text = text[n:]
+		for _, piece := range pieces(text) {
+			r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: ChangeKey, Value: &piece})
 		}
 		req.Resources = append(req.Resources, r)
 	}
 	return req
+}
+
+// pieces divides a text into strings of at most MaxValueBytes, between its characters.
+func pieces(text []byte) (all []string) {
+	for len(text) > 0 {
+		n := min(len(text), MaxValueBytes)
+		for n < len(text) && !utf8.RuneStart(text[n]) {
+			n--
+		}
+		all = append(all, string(text[:n]))
+		text = text[n:]
+	}
+	return all
 }
 
 // Refusals returns the errcode error, or nil, for each change of a request.

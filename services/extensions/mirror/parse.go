@@ -27,11 +27,12 @@ const (
 // Scope returns the action's scope.
 func (a Action) Scope() Scope {
 	switch a {
-	case CreateLink, AlterLink, DeleteLink, Reverse:
+	case CreateLink, AlterLink, DeleteLink, Rebind, Reverse, Try, Discard:
 		return OfLink
 	case Pause, Resume, Promote, FailOver, Resync, Fence, Unfence, RestoreTopic:
 		return OfTopic
-	case Identify, Follow, RaiseEpochs, StopPartitions, Review, ConfirmCut, Seal, Finish, Recover, Remember, FollowTenant, ConfirmFence:
+	case Identify, Follow, RaiseEpochs, StopPartitions, Review, ConfirmCut, Seal, Finish, Recover, Remember, FollowTenant, ConfirmFence,
+		FollowDeletion, AdvanceTrial:
 		return OfInstance
 	default:
 		return Unknown
@@ -78,11 +79,11 @@ func ParseChange(r *kmsg.IncrementalAlterConfigsRequestResource) (Change, error)
 	switch {
 	case c.Action.Scope() == Unknown:
 		return Change{}, errcode.InvalidRequest.Errorf("There is no action %.40q on links or mirrors.", c.Action)
-	case c.Tenant != "" || c.Action == FollowTenant || c.Action == ConfirmFence:
+	case c.Tenant != "" || c.Action.needsTenant():
 		return c, c.checkOfTenant()
 	case c.NamesTopic() && c.Topic == "":
 		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs the name of a topic.", c.Action)
-	case c.Link == nil && (c.Action == CreateLink || c.Action == AlterLink || c.Action == Identify):
+	case c.Link == nil && (c.Action == CreateLink || c.Action == AlterLink || c.Action == Rebind || c.Action == Identify):
 		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs a link.", c.Action)
 	case (c.Action == RestoreTopic || c.Action == Recover) && (c.Restore == nil || len(c.Partitions) != 1):
 		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs a restore and one partition.", c.Action)
@@ -90,9 +91,13 @@ func ParseChange(r *kmsg.IncrementalAlterConfigsRequestResource) (Change, error)
 	return c, checkPartitions(c.Partitions)
 }
 
+func (a Action) needsTenant() bool {
+	return slices.Contains([]Action{FollowTenant, ConfirmFence, Try, Discard, AdvanceTrial}, a)
+}
+
 func (c *Change) checkOfTenant() error {
 	switch {
-	case !slices.Contains([]Action{Resume, Promote, FailOver, Fence, Unfence, Reverse, Seal, FollowTenant, ConfirmFence}, c.Action):
+	case !c.Action.needsTenant() && !slices.Contains([]Action{Resume, Promote, FailOver, Fence, Unfence, Reverse, Seal}, c.Action):
 		return errcode.InvalidRequest.Errorf("The action %s is not for a tenant.", c.Action)
 	case !tenant.IsPrefix(string(c.Tenant)) || c.Topic != "":
 		return errcode.InvalidRequest.Errorf("The action %s on a tenant needs its prefix, and no topic's name.", c.Action)

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"math"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -39,6 +40,9 @@ func (t *Topic) OwnRetention() []string {
 // Retaining returns a topic's effective config without the limits that it has only taken from its source, or from the defaults.
 // They apply once the mirror has ended. Local retention stays as it is, since it deletes nothing from the log.
 func (t *Topic) Retaining(config configdef.Topic, local map[string]string) configdef.Topic {
+	if t.IsTried() {
+		return keepingAll(config)
+	}
 	if !t.IsReadOnly() {
 		return config
 	}
@@ -55,5 +59,18 @@ func (t *Topic) Retaining(config configdef.Topic, local map[string]string) confi
 	if !t.Overrides(RetentionBytes, local) {
 		config.RetentionBytes = -1
 	}
+	return config
+}
+
+// keepingAll returns a config under which no record expires or is compacted, so that a cut brings back the log as it was copied. Nothing is
+// uploaded either, because a cut into the remote tier would forget the transactions that were open there.
+func keepingAll(config configdef.Topic) configdef.Topic {
+	config.RetentionMs = -1
+	config.RetentionBytes = -1
+	config.LocalRetentionMs = -1
+	config.LocalRetentionBytes = -1
+	config.MinCompactionLagMs = math.MaxInt64
+	config.MaxCompactionLagMs = math.MaxInt64
+	config.RemoteLogCopyDisable = true
 	return config
 }

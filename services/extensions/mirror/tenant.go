@@ -39,6 +39,12 @@ type Tenant struct {
 	SourceDeleted bool `json:"source_deleted,omitempty"`
 	// Version is that of the last copy that changed something.
 	Version Version `json:"version,omitzero"`
+	// Trial is set while the copy is being tried, which began at TrialMs. State is Mirroring meanwhile, and Failover says that a failover
+	// follows the trial's end.
+	Trial   TrialStage `json:"trial,omitempty"`
+	TrialMs int64      `json:"trial_ms,omitempty"`
+	// CopiedMs is the time up to which the source's records were here when the trial began; 0 if that is not known.
+	CopiedMs int64 `json:"copied_ms,omitempty"`
 }
 
 // Version orders the copies of a tenant, which come from gateways that may lag.
@@ -62,6 +68,17 @@ func (t *Tenant) IsCopied() bool { return t.Is(Mirroring, Promoting) }
 // IsCopiedBy reports whether the tenant follows a link's source.
 func (t *Tenant) IsCopiedBy(link string) bool { return t.IsCopied() && t.Link == link }
 
+// TakesRecords reports whether the tenant's topics and offsets follow a source. During a trial only its users and settings do.
+func (t *Tenant) TakesRecords() bool { return t.IsCopied() && t.Trial == "" }
+
+// IsAt reports whether the tenant's trial is at a stage.
+func (t *Tenant) IsAt(stage TrialStage) bool { return t != nil && t.Trial == stage }
+
+// IsChanging reports whether the tenant is being promoted, or its trial begins or ends. Its link's instance then has work to do.
+func (t *Tenant) IsChanging() bool {
+	return t.Is(Promoting) || t.IsCopied() && t.Trial != "" && t.Trial != TrialOpen
+}
+
 // HasEnded reports whether this cluster has taken the tenant over, and still serves it.
 func (t *Tenant) HasEnded() bool { return t.Is(Promoted, FailedOver) }
 
@@ -72,6 +89,9 @@ func (t *Tenant) IsElsewhere() bool { return t.IsCopied() || t.Is(Fenced) }
 func (t *Tenant) Status() string {
 	if t.SourceDeleted && t.IsCopied() {
 		return "deleted-at-source"
+	}
+	if t.Trial != "" {
+		return "trial"
 	}
 	return string(t.State)
 }

@@ -75,6 +75,9 @@ type User struct {
 	Credentials []Credential `json:"credentials,omitempty"`
 	// Revoked identifies the last time when the user's connections were closed.
 	Revoked string `json:"revoked,omitempty"`
+	// CopiedRevocation is the last Revoked that this cluster has taken from a source. By it, that source can tell later which of its
+	// revocations never arrived.
+	CopiedRevocation string `json:"copied_revocation,omitempty"`
 }
 
 // Credential has a user's stored keys for one mechanism. With them, passwords can be guessed offline, and a broker can be posed as.
@@ -107,6 +110,9 @@ type SourceTenant struct {
 	// Reads has the stored names of the topics that are shared with it.
 	Reads  []string `json:"reads,omitempty"`
 	Digest string   `json:"digest,omitempty"`
+	// DeletedTopics has ids of topics that the tenant has deleted: those that the link has asked about, if their deletion is on record, and
+	// those of the source's own deleted copies.
+	DeletedTopics []string `json:"deleted_topics,omitempty"`
 	// Copy is nil if the link knows the digest, or if the answer was full.
 	Copy *TenantCopy `json:"copy,omitempty"`
 }

@@ -69,6 +69,11 @@ type Topic struct {
 	FollowedStart bool `json:"followed_start,omitempty"`
 	// TableBytes is the size that a compacted and tiered source had when the mirror was created on disks, which keep that much room.
 	TableBytes int64 `json:"table_bytes,omitempty"`
+	// DeletedMs makes the mirror a deleted copy: it is when the link learned that the tenant has deleted the topic at the source. All
+	// partitions are stopped as Deleted, so release 1.1 sees a mirror that waits for the operator.
+	DeletedMs int64 `json:"deleted_ms,omitempty"`
+	// Trial is set from the seal for a tenant's trial until that trial's records are gone.
+	Trial bool `json:"trial,omitempty"`
 	// Restore is set if the source is a recovery point. There is no link then, and the mirror ends as FailedOver.
 	Restore *Restore `json:"restore,omitempty"`
 	// Partitions has only those with something to remember. They are stored apart, one in each record.
@@ -104,10 +109,31 @@ func (t *Topic) IsMirror() bool {
 // IsReadOnly reports whether the topic's mirror has begun and has not ended.
 func (t *Topic) IsReadOnly() bool { return t.IsMirror() || (t != nil && t.State == Sealed) }
 
-// SourceIsDeleted reports whether a partition has stopped because the source no longer has the topic.
-func (t *Topic) SourceIsDeleted() bool {
-	return t != nil && slices.ContainsFunc(slices.Collect(maps.Values(t.Partitions)), Partition.SourceIsDeleted)
+// DeletedCopyTime is how long a deleted copy stays, unless its name is needed or its tenant changes clusters.
+const DeletedCopyTime = 24 * time.Hour
+
+// IsDeletedCopy reports whether the topic has a DeletedMs.
+func (t *Topic) IsDeletedCopy() bool { return t != nil && t.DeletedMs != 0 }
+
+// IsTried reports whether a trial may have written to the topic, so that nothing in it may be removed or changed.
+func (t *Topic) IsTried() bool { return t != nil && t.Trial }
+
+// HasLostSource reports whether a partition has stopped because the source no longer has the topic, or has another of its name.
+func (t *Topic) HasLostSource() bool {
+	return t.has(func(p Partition) bool { return p.SourceIsDeleted() || p.Stop != nil && p.Stop.Reason == Recreated })
 }
+
+// HasPendingCut reports whether a partition has a cut that is not confirmed.
+func (t *Topic) HasPendingCut() bool {
+	return t.has(func(p Partition) bool { return p.CutOffset != nil })
+}
+
+func (t *Topic) has(test func(Partition) bool) bool {
+	return t != nil && slices.ContainsFunc(slices.Collect(maps.Values(t.Partitions)), test)
+}
+
+// SourceIsDeleted reports whether a partition has stopped because the source no longer has the topic.
+func (t *Topic) SourceIsDeleted() bool { return t.has(Partition.SourceIsDeleted) }
 
 // Overrides reports whether a config is set here and does not follow the source. local has the topic's own configs.
 func (t *Topic) Overrides(key string, local map[string]string) bool {

@@ -22,6 +22,8 @@ type MirrorLink struct {
 	// ContactMs is when the source last answered; 0 for never. Error says why it does not.
 	ContactMs int64  `json:"contact_ms"`
 	Error     string `json:"error,omitempty"`
+	// OtherClusterID is set while another cluster than the link's source answers at its address.
+	OtherClusterID string `json:"other_cluster_id,omitempty"`
 	// SourceIsChancery says whether a promotion can fence the source without an ACL.
 	SourceIsChancery bool `json:"source_is_chancery"`
 	// OffsetsMs is when the source had the oldest group offsets that are here; 0 if none is known.
@@ -118,6 +120,8 @@ const (
 	SkippedLoop = "loop"
 	// SkippedShared names a topic that is only shared with the link's tenant at the source. It does not count as selected.
 	SkippedShared = "shared-topic"
+	// SkippedDeleted names a topic that its tenant has deleted at the source, and whose copy is still here. It does not count as selected.
+	SkippedDeleted = "deleted-topic"
 	// SkippedFeature names what cannot be done for lack of a right or an API. Only LinkCheck has it.
 	SkippedFeature = "feature"
 )
@@ -142,10 +146,12 @@ type SourceTopic struct {
 	Records int64 `json:"records"`
 	// Skipped says why it would not be mirrored.
 	Skipped string `json:"skipped,omitempty"`
+	// MayPass says that it has been skipped only for a moment. A topic that was just created has no leaders or configs at first.
+	MayPass bool `json:"may_pass,omitempty"`
 }
 
-// Mirrors has a row for each topic with a mirror.State that the client may describe. It uses Query.Topics, Query.Link
-// and Query.TenantName.
+// Mirrors has a row for each topic with a mirror.State that the client may describe, except deleted copies. It uses Query.Topics,
+// Query.Link and Query.TenantName.
 const Mirrors Kind[MirrorsQuery, Mirror] = "mirrors"
 
 // Mirror is a topic that is or was a mirror, or is fenced.
@@ -266,6 +272,10 @@ type Comparison struct {
 	// Error says why the logs could not be compared. Absent means that the source has no such topic.
 	Error  string `json:"error,omitempty"`
 	Absent bool   `json:"absent,omitempty"`
+	// Replaced means that the source has another topic of the name, which is why the two are Unrelated. DeletedAtSource is for a tenant's
+	// topic that is Absent or Replaced, and says that the source has its deletion on record.
+	Replaced        bool `json:"replaced,omitempty"`
+	DeletedAtSource bool `json:"deleted_at_source,omitempty"`
 	// TimedOut means that the Error came from the end of the report's time.
 	TimedOut bool `json:"timed_out,omitempty"`
 }

@@ -15,6 +15,8 @@ type CopyQuery struct {
 	ClusterID string `json:"cluster_id,omitempty"`
 	// Tenants is empty for all. A tenant that is named also has a row if its deletion is on record.
 	Tenants []tenant.Prefix `json:"tenants,omitempty"`
+	// Missing has the ids of topics that the link misses, by tenant. The rows name those whose deletion is on record.
+	Missing map[tenant.Prefix][]string `json:"missing,omitempty"`
 	// Whole asks for the copies, of which an answer has as many as fit.
 	Whole bool `json:"whole,omitempty"`
 	// DryRun leaves out the users, and fails unless all of the source's processes can take part.
@@ -30,7 +32,7 @@ type MirroredTenant struct {
 	Name   string        `json:"tenant"`
 	Prefix tenant.Prefix `json:"prefix"`
 	mirror.Tenant
-	// WaitsFor completes the sentence "Its promotion waits for ...".
+	// WaitsFor completes the sentence "Its promotion waits for ...", or the same of a trial that begins or ends.
 	WaitsFor string `json:"waits_for,omitempty"`
 }
 
@@ -45,6 +47,8 @@ type SelectedTenant struct {
 	// it over from here.
 	Reversible bool `json:"reversible,omitempty"`
 	TakenOver  bool `json:"taken_over,omitempty"`
+	// OnlyRevokedHere has the stored names of the users whose revocation a reversal would undo, because the source never got it.
+	OnlyRevokedHere []string `json:"only_revoked_here,omitempty"`
 }
 
 // SharedTopic is a topic with the names of the tenants that it is shared with.

@@ -140,6 +140,12 @@ func (c *cluster) rollbackChecks() []rollbackCheck {
 			restores, err := report.RestoredBackup.Get(ctx, c.client, report.Query{})
 			return unconfirmedBackups(restores.Rows, err)
 		}},
+		{clustersettings.Trials, func(ctx context.Context, admin *kafkaadmin.Admin) ([]string, error) {
+			tenants, err := admin.MirroredTenants(ctx, "", "")
+			return lists.Pick(tenants, func(t report.MirroredTenant) (string, bool) {
+				return "tenant " + t.Name + " is in a trial: end it with 'chancery mirrors discard'", t.Trial != ""
+			}), err
+		}},
 	}
 }
 

@@ -65,7 +65,7 @@ func (m *MetadataLimits) Collect(to *telemetry.Scrape, image metadata.Reader) {
 			refused = r.counts
 		}
 		m.mu.Unlock()
-		for l, used := range image.TenantUsage(t.Prefix) {
+		for l, used := range metadata.LimitedUsage(image, t.Prefix) {
 			if used != 0 || refused[l] != 0 {
 				collect(to, t, tenant.Limit(l), used, refused[l])
 			}

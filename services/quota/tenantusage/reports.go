@@ -35,7 +35,7 @@ func mirrorState(image metadata.Reader, p tenant.Prefix, q report.Query) *mirror
 	case state == nil || state.State == "":
 		return nil
 	case q.Tenant != "":
-		return &mirror.Tenant{State: state.State, SinceMs: state.SinceMs, Link: state.Link}
+		return &mirror.Tenant{State: state.State, SinceMs: state.SinceMs, Link: state.Link, Trial: state.Trial}
 	default:
 		return state
 	}
@@ -51,7 +51,7 @@ func Tenants(image metadata.Reader, q report.TenantQuery) ([]report.Tenant, erro
 		lost[name] = append(lost[name], claim)
 	}
 	for i, t := range tenants {
-		used := image.TenantUsage(t.Prefix)
+		used := metadata.LimitedUsage(image, t.Prefix)
 		rows[i] = report.Tenant{
 			Name: t.Name, Topics: int(used[tenant.Topics]), Partitions: int(used[tenant.Partitions]), Configs: metadata.TenantConfigs(image, t.Name),
 		}
@@ -83,7 +83,7 @@ func (m *Meter) Usage(image metadata.Reader, q report.UsageQuery) ([]report.Usag
 	rows := make([]report.Usage, 0, len(tenants)*int(tenant.LimitCount))
 	for _, t := range tenants {
 		tally := m.Of(t.Prefix)
-		inMetadata := image.TenantUsage(t.Prefix)
+		inMetadata := metadata.LimitedUsage(image, t.Prefix)
 		for l := range tenant.LimitCount {
 			used, isKnown := tally.knownUse(l)
 			used += inMetadata[l]

@@ -50,7 +50,7 @@ func (r *Replica) deleteBelow(offset int64, pruneShard bool) (int64, error) {
 	if r.shards != 0 && !pruneShard {
 		return 0, errcode.InvalidTopicException.Err()
 	}
-	if r.config.CleanupCompact && !r.config.CleanupDelete || r.mirror.IsReadOnly() {
+	if r.config.CleanupCompact && !r.config.CleanupDelete || r.mirror.IsReadOnly() || r.mirror.IsTried() {
 		return 0, errcode.PolicyViolation.Err()
 	}
 	if offset == highWatermark {

@@ -543,13 +543,13 @@ groups:
           description: "`chancery links describe` names the groups and what they wait for. After a failover they would repeat that much."
           runbook: "docs/runbooks/mirror-stopped.md"
       - alert: ChanceryMirrorTenantLeftOut
-        expr: "(max by (namespace, job, link) (chancery_mirroring_skipped{kind=\"tenant\"})) > 0"
+        expr: "(max by (namespace, job, link) (chancery_mirroring_tenants_without_standby)) > 0"
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "Link {{ $labels.link }} does not copy a tenant that it selects, or its source has deleted one."
-          description: "`chancery diagnose` names the tenants and the reasons. Their changes and revocations do not arrive here."
+          summary: "A tenant that link {{ $labels.link }} selects has no standby, or no whole one."
+          description: "`chancery diagnose` names the tenants and the reasons. A failover would lack them, or some of their records."
           runbook: "docs/runbooks/mirror-stopped.md"
       - alert: ChanceryMirrorSourceUnreachable
         expr: "(max by (namespace, job, link) (chancery_mirroring_source_reachable)) == 0"

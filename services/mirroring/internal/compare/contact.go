@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
@@ -107,5 +108,26 @@ func (c *contact) readSourceStates(ctx context.Context, topics []*topic) {
 	for _, t := range topics {
 		t.sourceState = pasts[t.sourceName()]
 		t.err = err
+	}
+}
+
+// readDeletions finds out which of the tenants' topics that the source lacks it has deleted. Without an answer, none counts as deleted.
+func readDeletions(ctx context.Context, topics []*topic) {
+	lacking := lists.Filter(topics, func(t *topic) bool {
+		return !t.state.IsMirror() && (t.isAbsent() || t.isReplaced()) && t.link.TenantOf(t.here.Name) != ""
+	})
+	if len(lacking) == 0 {
+		return
+	}
+	// The source has known the topic by its id here, unless this one is a copy of the source's under another id.
+	ids := map[tenant.Prefix][]string{}
+	for _, t := range lacking {
+		p := tenant.PrefixOf(t.here.Name)
+		ids[p] = append(ids[p], t.here.ID.String(), t.state.SourceID)
+	}
+	c := lacking[0].contact
+	deleted, _ := source.DeletedTopics(ctx, c.brokers[c.metadata.Brokers[0].NodeID], c.link, ids)
+	for _, t := range lacking {
+		t.isDeleted = deleted[t.here.ID.String()] || deleted[t.state.SourceID]
 	}
 }

@@ -88,6 +88,8 @@ type topic struct {
 	there *kmsg.MetadataResponseTopic
 	// sourceState is the topic's mirror state at a source that is Chancery. It is read only if the topic here is no mirror, as before a reversal.
 	sourceState report.Mirror
+	// isDeleted says that the source has the deletion of this topic, which is no mirror, on record.
+	isDeleted bool
 }
 
 func answer[T any](ctx context.Context, r *reports, q report.ComparisonQuery, rows func(context.Context, []*topic) []T) (result report.Result[T]) {
@@ -221,9 +223,12 @@ func comparisons(ctx context.Context, topics []*topic) (rows []report.Comparison
 			t.sourceState.Overridden = t.differingConfigs(ctx, t.sourceState.OwnRetention())
 		})
 	}
+	readDeletions(ctx, topics)
 	workers.Each(len(rows), concurrentComparisons, func(i int) {
 		row := &rows[i]
 		t := owners[i]
+		row.Replaced = t.isReplaced()
+		row.DeletedAtSource = t.isDeleted
 		if t.err == nil && !t.hasTime() {
 			row.Error = report.NotCompared
 		} else if err := t.compare(ctx, row); err != nil {
@@ -239,7 +244,7 @@ func (t *topic) emptyRows() (rows []report.Comparison) {
 	asked := lists.Index(t.query.Positions, func(at report.Position) (int32, bool) { return at.Partition, true })
 	empty := report.Comparison{
 		SourceID: t.sourceID(), StartOffset: -1, EndOffset: -1, SourceStart: -1, SourceEnd: -1, CommonOffset: -1,
-		Absent: t.there != nil && errcode.Code(t.there.ErrorCode) == errcode.UnknownTopicOrPartition,
+		Absent: t.isAbsent(),
 	}
 	if len(t.query.Topics) > 1 {
 		empty.Topic = t.here.Name
@@ -278,6 +283,18 @@ func (t *topic) differingConfigs(ctx context.Context, keys []string) []string {
 	})
 }
 
+func (t *topic) isAbsent() bool {
+	return t.there != nil && errcode.Code(t.there.ErrorCode) == errcode.UnknownTopicOrPartition
+}
+
+// isReplaced reports whether the source's topic is known to be another one than this topic, which is no mirror: neither was copied from the
+// other. That is not known if the source's state could not be read, which has the id that it was copied from.
+func (t *topic) isReplaced() bool {
+	id := t.sourceID()
+	own := t.here.ID.String()
+	return t.err == nil && !t.state.IsMirror() && id != "" && id != own && id != t.state.SourceID && t.sourceState.SourceID != own
+}
+
 // unrelated says why the topic cannot follow the source's, whatever their records are.
 func (t *topic) unrelated(past *report.Mirror) string {
 	switch id, own := t.sourceID(), t.here.ID.String(); {
@@ -286,7 +303,7 @@ func (t *topic) unrelated(past *report.Mirror) string {
 		if t.state.SourceID != "" && id != t.state.SourceID {
 			return fmt.Sprintf("the source's topic has the id %s, but this one was copied from %s", id, t.state.SourceID)
 		}
-	case id != own && id != t.state.SourceID && past.SourceID != own:
+	case t.isReplaced():
 		return fmt.Sprintf("the source's topic has the id %s, and was not copied from this one, %s; "+
 			"if it was recreated, save what you need of this one with 'chancery consume -o json', and delete it here", id, own)
 	case past.IsReadOnly() || past.State == mirror.Fenced:

@@ -198,8 +198,11 @@ func (l *link) follow(image *metadata.Image) {
 	l.instances = instances
 	l.image = image
 	l.settings = settings
+	isCopied := func(id uuid.UUID, state *mirror.Topic) bool {
+		return state.IsMirror() && !state.IsDeletedCopy() && state.Link == settings.Name && image.Topic(id) != nil
+	}
 	for id, t := range l.topics {
-		if state := image.Mirrors().Topic(id); !state.IsMirror() || state.Link != settings.Name || image.Topic(id) == nil {
+		if !isCopied(id, image.Mirrors().Topic(id)) {
 			for _, p := range t.partitions {
 				l.release(p)
 			}
@@ -209,7 +212,7 @@ func (l *link) follow(image *metadata.Image) {
 	copied := int64(0)
 	owned := int64(0)
 	for id, state := range image.Mirrors().Topics() {
-		if !state.IsMirror() || state.Link != settings.Name || image.Topic(id) == nil {
+		if !isCopied(id, state) {
 			continue
 		}
 		t := l.topics[id]

@@ -3,7 +3,9 @@ package plan
 import (
 	"maps"
 	"slices"
+	"strconv"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
@@ -44,15 +46,19 @@ type Place struct {
 	Follows bool
 	// Ignored means that it does not count as selected.
 	Ignored bool
+	// DeletedTopics has the ids of the source's own deleted copies, if it is a standby.
+	DeletedTopics []string
 }
 
-// PlaceOf decides on a tenant that the source lists. selected says whether the link's selection of tenants matches its name.
+// PlaceOf decides on a tenant that the source lists. selected says whether the link's selection of tenants matches its name. A selected tenant
+// that is not copied gets a reason, unless this cluster serves it and the source does not.
 func PlaceOf(image metadata.Reader, link *mirror.Link, there *mirror.SourceTenant, selected bool) Place {
-	p := Place{SelectedTenant: report.SelectedTenant{Name: there.Name, Prefix: there.Prefix, Topics: there.Topics}}
+	p := Place{SelectedTenant: report.SelectedTenant{Name: there.Name, Prefix: there.Prefix, Topics: there.Topics}, DeletedTopics: there.DeletedTopics}
 	local := image.Tenants().Get(there.Prefix)
 	here := image.Mirrors().Tenant(there.Prefix)
 	isSame := local != nil && local.Name == there.Name && local.ClusterID == there.ClusterID
 	isStandbyOfThis := there.State.IsCopied() && there.State.SourceClusterID == image.ClusterID()
+	isServedHere := isSame && !here.IsElsewhere()
 	p.Reversible = selected && isSame && !here.IsCopied() && !there.State.IsElsewhere() && link.SourceClusterID != image.ClusterID()
 	p.TakenOver = p.Reversible && there.State.HasEnded() && (here.Is(mirror.Fenced) || here == nil || here.Epoch < there.Epoch())
 	switch {
@@ -61,15 +67,21 @@ func PlaceOf(image metadata.Reader, link *mirror.Link, there *mirror.SourceTenan
 		if by := there.State; by.Is(mirror.Fenced) && by.FencedBy != "" && by.FencedBy != image.ClusterID() {
 			p.Skipped = "cluster " + by.FencedBy + " has taken it over, so nothing new arrives until the source is reversed"
 		}
-	case !selected || isStandbyOfThis || there.State.Is(mirror.Fenced):
+	case !selected, isServedHere && there.State.IsElsewhere(), local == nil && isStandbyOfThis && there.State.SourceDeleted:
 		p.Ignored = true
-	case p.TakenOver:
-		p.Skipped = "the source has taken it over; 'chancery mirrors reverse --link " + link.Name + "' makes this cluster its standby"
-	case isSame && here.HasEnded(): // This cluster has taken it over, so there is nothing to copy or to report.
 	case isSame && here.IsCopied():
 		p.Skipped = "link " + here.Link + " copies it"
-	case isSame:
-		p.Skipped = "both clusters have it, and neither has taken it over from the other"
+	case p.TakenOver:
+		p.Skipped = "the source has taken it over; 'chancery mirrors reverse --link " + link.Name + "' makes this cluster its standby"
+	case isServedHere && here.Is(mirror.FailedOver) && !here.SourceFenced: // The link is about to fence it there.
+	case isServedHere:
+		p.Skipped = "both clusters serve it; in the one that is to be its standby, run 'chancery mirrors reverse --link LINK --tenant " + there.Name + "'"
+	case isSame && !there.State.IsElsewhere():
+		p.Skipped = "it is fenced here; 'chancery mirrors reverse --link " + link.Name + " --tenant " + there.Name + "' makes this cluster its standby"
+	case there.State.Is(mirror.Fenced):
+		p.Skipped = "it is fenced at the source, and not served here; resume, reverse or delete it there"
+	case isStandbyOfThis:
+		p.Skipped = "the source is its standby, but this cluster does not serve it; fail it over there"
 	case local != nil:
 		p.Skipped = "another tenant, " + local.Name + ", has its prefix here"
 	case image.Tenants().Named(there.Name) != nil:
@@ -95,6 +107,22 @@ func FenceStep(self string, here *mirror.Tenant, there *mirror.SourceTenant) (mi
 		return c, (hasOwnFence || !there.State.IsElsewhere()) && there.Epoch() < here.Epoch
 	}
 	return c, false
+}
+
+// Revocation is what a cluster knows of the revocations of one of its users; see mirror.User.
+type Revocation struct{ User, Own, Copied string }
+
+// OnlyRevokedHere returns those of the source's users that this cluster has revoked without the source's knowledge. The source knows of a
+// revocation that it has copied, and needs none that is older than its own last one. Revocations are identified by their times.
+func OnlyRevokedHere(image metadata.Reader, there []Revocation) []string {
+	ms := func(text string) int64 {
+		n, _ := strconv.ParseInt(text, 10, 64) // It is 0 for none.
+		return n
+	}
+	return lists.Pick(there, func(r Revocation) (string, bool) {
+		here := metadata.LastRevocation(image, r.User)
+		return r.User, here != r.Copied && ms(here) > ms(r.Own)
+	})
 }
 
 // SharedTopics returns the topics that are shared with the tenants which a source serves, in order.

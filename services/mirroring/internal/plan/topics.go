@@ -52,11 +52,18 @@ type Mirror struct {
 // Mirrors has a link's topics by their names at the source.
 type Mirrors map[string]Mirror
 
-// MirrorsOf returns a link's topics.
-func MirrorsOf(image metadata.Reader, link *mirror.Link) Mirrors {
+// MirrorsOf returns a link's topics, without its deleted copies.
+func MirrorsOf(image metadata.Reader, link *mirror.Link) Mirrors { return topicsOf(image, link, false) }
+
+// DeletedCopiesOf returns the topics that MirrorsOf leaves out.
+func DeletedCopiesOf(image metadata.Reader, link *mirror.Link) Mirrors {
+	return topicsOf(image, link, true)
+}
+
+func topicsOf(image metadata.Reader, link *mirror.Link, deleted bool) Mirrors {
 	all := Mirrors{}
 	for id, state := range image.Mirrors().Topics() {
-		if t := image.Topic(id); t != nil && state.Link == link.Name {
+		if t := image.Topic(id); t != nil && state.Link == link.Name && state.IsDeletedCopy() == deleted {
 			all[link.Prefix.Cut(t.Name)] = Mirror{t, state}
 		}
 	}

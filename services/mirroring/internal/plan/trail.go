@@ -87,6 +87,22 @@ func (t *Trail) Add(r Reading) {
 	t.behind = marks
 }
 
+// ForgetOffsets takes offsets out of the readings that wait, because the source has deleted them since.
+func (t *Trail) ForgetOffsets(isGone func(Group, kafka.TopicPartition) bool) {
+	for i := range t.pending {
+		t.pending[i].Offsets = t.pending[i].Offsets.Where(func(g Group, p kafka.TopicPartition) bool { return !isGone(g, p) })
+	}
+}
+
+// ForgetTopics takes deleted topics out of the readings that wait. Their offsets and ends mean nothing in the next topics of those names.
+func (t *Trail) ForgetTopics(deleted map[string]bool) {
+	t.ForgetOffsets(func(_ Group, p kafka.TopicPartition) bool { return deleted[p.Topic] })
+	for _, r := range t.pending {
+		maps.DeleteFunc(r.Ends, func(p kafka.TopicPartition, _ int64) bool { return deleted[p.Topic] })
+	}
+	maps.DeleteFunc(t.behind, func(p kafka.TopicPartition, _ mark) bool { return deleted[p.Topic] })
+}
+
 // Since returns when the oldest reading that waits was made, and whether there is one.
 func (t *Trail) Since() (time.Time, bool) {
 	if len(t.pending) == 0 {

@@ -7,12 +7,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 const dialTimeout = 10 * time.Second
@@ -49,6 +53,32 @@ func UnusedCredentials(dir string, link *mirror.Link) []string {
 // ErrOtherCluster means that the link's address leads to another cluster than at first.
 var ErrOtherCluster = errors.New("another cluster answers at the link's address")
 
+// OtherClusterError is ErrOtherCluster with the id of that cluster.
+type OtherClusterError struct{ ID, Expected string }
+
+func (e *OtherClusterError) Error() string {
+	return fmt.Sprintf("%v: its id is %.60q, expected %s", ErrOtherCluster, e.ID, e.Expected)
+}
+
+func (*OtherClusterError) Unwrap() error { return ErrOtherCluster }
+
+// DeletedTopics asks a source that copies tenants which of some topic ids it has on record as deleted. That is the only evidence of a deletion.
+// A source of release 1.1 names none, and neither does one that no longer has their tenant.
+func DeletedTopics(ctx context.Context, client kmsg.Requestor, link *mirror.Link, ids map[tenant.Prefix][]string) (map[string]bool, error) {
+	deleted := map[string]bool{}
+	if len(ids) == 0 {
+		return deleted, nil
+	}
+	q := report.CopyQuery{ClusterID: link.SourceClusterID, Tenants: slices.Collect(maps.Keys(ids)), Missing: ids}
+	result, err := report.TenantCopies.Get(ctx, client, report.TenantCopiesQuery{Copy: &q})
+	for _, row := range result.Rows {
+		for _, id := range row.DeletedTopics {
+			deleted[id] = true
+		}
+	}
+	return deleted, err
+}
+
 // Metadata sends a request, and fails with ErrOtherCluster unless the link's source has answered. A link without a SourceClusterID
 // accepts any cluster. Nothing may be copied for it before mirror.Identify has recorded the ClusterID of the response.
 func Metadata(ctx context.Context, client kmsg.Requestor, link *mirror.Link, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
@@ -59,7 +89,7 @@ func Metadata(ctx context.Context, client kmsg.Requestor, link *mirror.Link, req
 	case resp.ClusterID == nil || *resp.ClusterID == "":
 		return nil, errors.New("the source has no cluster id; expected Apache Kafka 2.1 or later")
 	case link.SourceClusterID != "" && *resp.ClusterID != link.SourceClusterID:
-		return nil, fmt.Errorf("%w: its id is %.60q, expected %s", ErrOtherCluster, *resp.ClusterID, link.SourceClusterID)
+		return nil, &OtherClusterError{ID: *resp.ClusterID, Expected: link.SourceClusterID}
 	case len(resp.Brokers) == 0:
 		// Until ZooKeeper's controller has told a restarted broker of the cluster, it calls every topic unknown.
 		return nil, errors.New("the source lists no brokers, as when it is starting")

@@ -32,7 +32,7 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 	if err != nil {
 		return report.Round{}, err
 	}
-	if err := w.followTenants(ctx); err != nil {
+	if _, err := w.followTenants(ctx); err != nil {
 		return report.Round{}, err
 	}
 	r, err := w.topics.followTopics(ctx, topics, true)

@@ -13,8 +13,8 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
-// ender opens sealed topics for writes, and confirms cuts. It has a goroutine of its own and never calls the source, so a failover waits
-// for nothing there.
+// ender opens sealed topics for writes, confirms cuts and drives trials. It has a goroutine of its own and never calls the source, so a failover
+// waits for nothing there.
 type ender struct {
 	home   home
 	link   *mirror.Link
@@ -28,7 +28,10 @@ func (e ender) run(ctx context.Context, wake signal) {
 		mirrors := plan.MirrorsOf(e.home.Metadata.Image(), e.link)
 		waitsFor := e.finish(ctx, mirrors.In(mirror.Sealed))
 		e.status.setWaits(mirror.Sealed, waitsFor)
-		if confirmed := e.confirmCuts(ctx, mirrors.Running()); confirmed && len(waitsFor) == 0 {
+		confirmed := e.confirmCuts(ctx, mirrors.Running())
+		trialWaits := e.advanceTrials(ctx)
+		e.status.setTrialWaits(trialWaits)
+		if confirmed && len(waitsFor)+len(trialWaits) == 0 {
 			since = time.Time{}
 			pause = time.Hour
 			continue

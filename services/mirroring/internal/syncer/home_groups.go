@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
@@ -25,6 +26,7 @@ const (
 	offsetFetchVersion  = 9
 	offsetCommitVersion = 9
 	listGroupsVersion   = 5
+	deleteGroupsVersion = 2
 	createTopicsVersion = 7
 )
 
@@ -72,7 +74,12 @@ func (h home) needInternal(ctx context.Context, name string) error {
 }
 
 // listGroups returns the groups that can have offsets in the link's topics.
-func (h home) listGroups(ctx context.Context) (groups []plan.Group, err error) {
+func (h home) listGroups(ctx context.Context) ([]plan.Group, error) {
+	return h.listGroupsWhere(ctx, func(kmsg.ListGroupsResponseGroup) bool { return true })
+}
+
+// listGroupsWhere is listGroups for those that pass a test, which sees their stored names.
+func (h home) listGroupsWhere(ctx context.Context, passes func(kmsg.ListGroupsResponseGroup) bool) (groups []plan.Group, err error) {
 	if h.Metadata.Image().TopicByName(internaltopic.ConsumerOffsets) == nil {
 		return nil, nil
 	}
@@ -84,7 +91,7 @@ func (h home) listGroups(ctx context.Context) (groups []plan.Group, err error) {
 		decodeErr := resp.ReadFrom(reply.GetBody())
 		err = cmp.Or(err, decodeErr, refusal(resp.ErrorCode, nil))
 		for _, g := range resp.Groups {
-			if h.prefix.Owns(g.Group) {
+			if h.prefix.Owns(g.Group) && passes(g) {
 				g.Group = h.prefix.Cut(g.Group)
 				groups = append(groups, listedGroup(g))
 			}
@@ -215,6 +222,77 @@ func (h home) commitShared(ctx context.Context, g plan.Group, positions map[kafk
 		}
 	}
 	return err
+}
+
+// deleteGroups deletes groups of whole tenants, and returns the groups for which that failed.
+func (h home) deleteGroups(ctx context.Context, groups []plan.Group) map[plan.Group]error {
+	return h.deleteEach(ctx, groups, func(g plan.Group) kmsg.Request {
+		return &kmsg.DeleteGroupsRequest{Version: deleteGroupsVersion, Groups: []string{g.Name}}
+	})
+}
+
+// deleteOffsets is deleteGroups for some offsets of each group. A share group loses all that it has in their topics.
+func (h home) deleteOffsets(ctx context.Context, all plan.GroupOffsets) map[plan.Group]error {
+	return h.deleteEach(ctx, slices.Collect(maps.Keys(all)), func(g plan.Group) kmsg.Request {
+		plain := &kmsg.OffsetDeleteRequest{Group: g.Name}
+		shared := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: g.Name}
+		for topic, numbers := range byTopic(slices.Collect(maps.Keys(all[g]))) {
+			partitions := lists.Map(numbers, func(n int32) kmsg.OffsetDeleteRequestTopicPartition {
+				return kmsg.OffsetDeleteRequestTopicPartition{Partition: n}
+			})
+			plain.Topics = append(plain.Topics, kmsg.OffsetDeleteRequestTopic{Topic: topic, Partitions: partitions})
+			shared.Topics = append(shared.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: topic})
+		}
+		if g.Share {
+			return shared
+		}
+		return plain
+	})
+}
+
+func (h home) deleteEach(ctx context.Context, groups []plan.Group, request func(plan.Group) kmsg.Request) map[plan.Group]error {
+	failures := map[plan.Group]error{}
+	if h.Metadata.Image().TopicByName(internaltopic.ConsumerOffsets) == nil {
+		return failures
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	workers.Each(len(groups), 4*fanOut, func(i int) {
+		resp, err := h.askCoordinator(ctx, h.shardOf(groups[i]), request(groups[i]))
+		mu.Lock()
+		defer mu.Unlock()
+		if err := cmp.Or(err, deletionRefusal(resp)); err != nil {
+			failures[groups[i]] = err
+		}
+	})
+	return failures
+}
+
+// deletionRefusal returns the first refusal in the answer to a deletion. It is none that something is gone already.
+func deletionRefusal(answer kmsg.Response) error {
+	var codes []int16
+	switch resp := answer.(type) {
+	case *kmsg.DeleteGroupsResponse:
+		codes = lists.Map(resp.Groups, func(g kmsg.DeleteGroupsResponseGroup) int16 { return g.ErrorCode })
+	case *kmsg.OffsetDeleteResponse:
+		codes = append(codes, resp.ErrorCode)
+		for _, t := range resp.Topics {
+			codes = append(codes, lists.Map(t.Partitions, func(p kmsg.OffsetDeleteResponseTopicPartition) int16 { return p.ErrorCode })...)
+		}
+	case *kmsg.DeleteShareGroupOffsetsResponse:
+		codes = append(lists.Map(resp.Topics, func(t kmsg.DeleteShareGroupOffsetsResponseTopic) int16 { return t.ErrorCode }), resp.ErrorCode)
+	}
+	for _, code := range codes {
+		switch errcode.Code(code) {
+		case errcode.None, errcode.GroupIdNotFound, errcode.UnknownTopicOrPartition:
+		case errcode.NonEmptyGroup, errcode.GroupSubscribedToTopic:
+			return errMembers
+		default:
+			return refusal(code, nil)
+		}
+	}
+	return nil
 }
 
 // clamp moves every group's offsets that are beyond the given ends back to them. cut means that the logs were truncated to those ends.

@@ -62,7 +62,7 @@ func (v *linkView) refresh() bool {
 }
 
 // copies reports whether the topics and groups of a tenant follow.
-func (v *linkView) copies(p tenant.Prefix) bool { return v.tenants[p].IsCopied() || v.expected[p] }
+func (v *linkView) copies(p tenant.Prefix) bool { return v.tenants[p].TakesRecords() || v.expected[p] }
 
 // hasCopies reports whether any offsets can follow.
 func (v *linkView) hasCopies() bool {
@@ -88,7 +88,7 @@ func (v *linkView) contact(ctx context.Context, names []string) (sourceTopics, e
 	if err == nil {
 		topics, clusterID, err = describeTopics(ctx, v.remote, v.link, names, v.home.dry)
 	}
-	v.status.setReachable(err == nil)
+	v.status.setContact(err)
 	if err != nil {
 		v.outage = time.Now()
 	} else if topics.hasAny() {

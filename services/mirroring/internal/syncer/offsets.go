@@ -40,12 +40,14 @@ type offsetFollower struct {
 	freshness plan.Freshness
 	// reversalDone has the shared topics that the source mirrored from here, with no cut pending, when sharedLimits last asked.
 	reversalDone map[string]bool
+	deletions    groupDeletions
 }
 
 func newOffsetFollower(v *linkView) *offsetFollower {
 	return &offsetFollower{
 		linkView: v, trails: map[tenant.Prefix]*trails{}, transactional: map[plan.Group]bool{}, handled: plan.GroupOffsets{},
 		hadMembers: map[plan.Group]bool{}, reversalDone: map[string]bool{},
+		deletions: groupDeletions{copied: plan.GroupOffsets{}, examined: map[tenant.Prefix]bool{}},
 	}
 }
 
@@ -57,6 +59,19 @@ func (f *offsetFollower) allTrails() (all []*trail) {
 		all = append(all, &t.plain, &t.strict)
 	}
 	return all
+}
+
+// forgetTopics keeps the offsets in deleted topics, which a round has read before it learned of that, from reaching the next topics of those names.
+func (f *offsetFollower) forgetTopics(v *groupView, deleted map[string]bool) {
+	if len(deleted) == 0 {
+		return
+	}
+	stays := func(_ plan.Group, p kafka.TopicPartition) bool { return !deleted[p.Topic] }
+	v.offsets = v.offsets.Where(stays)
+	f.drained = f.drained.Where(stays)
+	for _, t := range f.allTrails() {
+		t.ForgetTopics(deleted)
+	}
 }
 
 // completeness says whether a reading is complete. all means that every group was listed, and the controller has decided on every selected topic.
@@ -284,6 +299,7 @@ func (f *offsetFollower) reportGroups() {
 		followed += t.groups
 	}
 	maps.Copy(refused, f.unread)
+	maps.Copy(refused, f.deletions.failures)
 	f.status.skip(report.SkippedOffsets, troubles)
 	f.status.skip(report.SkippedGroup, refused)
 	stale := f.freshness.Stale(f.offsetsMaxWait)

@@ -251,7 +251,7 @@ func orNoAnswer(err error) error { return cmp.Or(err, errNoAnswer) }
 type offsets = map[kafka.TopicPartition]int64
 
 // listOffsets returns the offsets that it finds for a time, mirror.Earliest or mirror.Latest, and the first failure. The offset is
-// -1 if no record is as late as the time.
+// -1 if no record is as late as the time. A topic that was deleted since the source listed it has none, which is no failure of the link.
 func (r remote) listOffsets(ctx context.Context, partitions []kafka.TopicPartition, atMs int64, isolation int8) (offsets, error) {
 	found := make(offsets, len(partitions))
 	if len(partitions) == 0 {
@@ -276,7 +276,7 @@ func (r remote) listOffsets(ctx context.Context, partitions []kafka.TopicPartiti
 				key := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 				if p.ErrorCode == 0 {
 					found[key] = p.Offset
-				} else if err == nil {
+				} else if err == nil && errcode.Code(p.ErrorCode) != errcode.UnknownTopicOrPartition {
 					err = fmt.Errorf("the offsets of %s at the source: %w", key, refusal(p.ErrorCode, nil))
 				}
 			}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 
-	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 	"chancery.example/chancery.git/services/rpc/reportrpc"
@@ -45,7 +44,7 @@ func (s *Syncer) links(_ context.Context, q report.LinkQuery) (result report.Res
 func (s *Syncer) rounds(_ context.Context, q report.MirrorsQuery) (result report.Result[report.Round]) {
 	for name, w := range s.running() {
 		if cmp.Or(q.Link, name) == name && q.Tenant.Owns(string(w.home.prefix)) {
-			result.Rows = append(result.Rows, w.status.round(name))
+			result.Rows = append(result.Rows, w.status.currentRound(name, s.cluster.Metadata.Image().Mirrors()))
 			w.hurry.Store(true)
 			w.wake.send()
 		}
@@ -53,11 +52,11 @@ func (s *Syncer) rounds(_ context.Context, q report.MirrorsQuery) (result report
 	return result
 }
 
-// promotedTenants has a row for each tenant that a link of this instance promotes.
+// promotedTenants has a row for each tenant that a link of this instance promotes, or whose trial begins or ends.
 func (s *Syncer) promotedTenants(context.Context, report.MirroredTenantsQuery) (result report.Result[report.MirroredTenant]) {
 	workers := s.running()
 	for p, state := range s.cluster.Metadata.Image().Mirrors().Tenants() {
-		if w := workers[state.Link]; w != nil && state.Is(mirror.Promoting) {
+		if w := workers[state.Link]; w != nil && state.IsChanging() {
 			result.Rows = append(result.Rows, report.MirroredTenant{Prefix: p, WaitsFor: w.status.tenantWaitsFor(p, state)})
 		}
 	}

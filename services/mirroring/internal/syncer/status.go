@@ -2,15 +2,19 @@ package syncer
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
+	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
 // maxSkipped bounds the rows of one kind in a report.
@@ -45,13 +49,32 @@ type status struct {
 	growth, leftBehind map[string]int64
 	// tenants are those that the link selects or copies. It is never changed in place.
 	tenants []report.SelectedTenant
-	shared  []report.SharedTopic
+	// states are those that the tenants had here when the source listed them.
+	states plan.Tenants
+	shared []report.SharedTopic
 	// tenantWaits has what the tenants' promotions wait for, and fenceProblems why the source has refused their fences.
 	tenantWaits, fenceProblems map[tenant.Prefix]string
+	// trialWaits has what the trials that begin or end wait for.
+	trialWaits map[tenant.Prefix]string
 }
 
-func (s *status) setTenants(tenants []report.SelectedTenant) {
-	s.update(func(*report.MirrorLink) { s.tenants = tenants })
+func (s *status) setTenants(tenants []report.SelectedTenant, states plan.Tenants) {
+	s.update(func(*report.MirrorLink) {
+		s.tenants = tenants
+		s.states = states
+	})
+}
+
+// currentRound is round without the tenants that this cluster has taken over since. What kept one from being copied then no longer
+// matters, and the source may never answer again.
+func (s *status) currentRound(link string, now *metadata.Mirrors) report.Round {
+	r := s.round(link)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.Tenants = lists.Filter(r.Tenants, func(t report.SelectedTenant) bool {
+		return !s.states[t.Prefix].IsCopied() || !now.Tenant(t.Prefix).HasEnded()
+	})
+	return r
 }
 
 func (s *status) setShared(shared []report.SharedTopic) {
@@ -60,6 +83,10 @@ func (s *status) setShared(shared []report.SharedTopic) {
 
 func (s *status) setTenantWaits(waitsFor map[tenant.Prefix]string) {
 	s.update(func(*report.MirrorLink) { s.tenantWaits = waitsFor })
+}
+
+func (s *status) setTrialWaits(waitsFor map[tenant.Prefix]string) {
+	s.update(func(*report.MirrorLink) { s.trialWaits = waitsFor })
 }
 
 func (s *status) setFenceProblem(p tenant.Prefix, problem error) {
@@ -74,11 +101,13 @@ func (s *status) setFenceProblem(p tenant.Prefix, problem error) {
 	})
 }
 
-// tenantWaitsFor says what a tenant's promotion waits for.
+// tenantWaitsFor says what a tenant's promotion or trial waits for.
 func (s *status) tenantWaitsFor(p tenant.Prefix, state *mirror.Tenant) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch problem := cmp.Or(s.fenceProblems[p], s.row.Error); {
+	case state.Trial != "":
+		return s.trialWaits[p]
 	case state.Hold:
 		return heldBy
 	case !state.SourceFenced && problem != "":
@@ -131,11 +160,15 @@ func (s *status) update(change func(row *report.MirrorLink)) {
 	change(&s.row)
 }
 
-func (s *status) setReachable(reachable bool) {
+func (s *status) setContact(failure error) {
 	s.update(func(row *report.MirrorLink) {
 		s.tried = true
-		s.reachable = reachable
-		if reachable {
+		s.reachable = failure == nil
+		row.OtherClusterID = ""
+		if other, isOther := errors.AsType[*source.OtherClusterError](failure); isOther {
+			row.OtherClusterID = other.ID
+		}
+		if s.reachable {
 			row.ContactMs = time.Now().UnixMilli()
 		}
 	})

@@ -38,6 +38,8 @@ type tenantFollower struct {
 	followed     map[tenant.Prefix]*followed
 	// awaited has the topics that the parts in the last report lack, by the parts' names.
 	awaited map[string]string
+	// revocations has what the source knows of the users of the tenants that could be reversed.
+	revocations map[tenant.Prefix]sourceRevocations
 }
 
 // followed caches the outcome of a tenant's last copy, with the inputs on which the controller decided. While those inputs stay the same, the
@@ -135,10 +137,12 @@ func (f *tenantFollower) pass(ctx context.Context, link *mirror.Link, only []ten
 		fenceErr = f.fence(ctx, link, rows)
 	}
 	places = slices.DeleteFunc(places, func(p plan.Place) bool { return p.Ignored })
-	if len(only) == 0 {
-		f.report(link, rows, places)
+	if len(only) > 0 {
+		return places, errors.Join(followErr, fenceErr)
 	}
-	return places, errors.Join(followErr, fenceErr)
+	revocationsErr := f.compareRevocations(ctx, link, rows, places)
+	places = append(places, f.report(link, rows, places)...)
+	return places, errors.Join(followErr, fenceErr, revocationsErr)
 }
 
 var errOldSource = errors.New("the source cannot hand over whole tenants; that needs Chancery 1.1 or later on all its gateways")
@@ -249,8 +253,13 @@ func (f *tenantFollower) isCurrent(image *metadata.Image, row *mirror.SourceTena
 	return !last.Pending || sameMirrorsAndTenants
 }
 
-// followAll has the controller take in the copies of some tenants. An answer has only as many as fit.
+// followAll has the controller take in the copies of some tenants.
 func (f *tenantFollower) followAll(ctx context.Context, link *mirror.Link, wanted []tenant.Prefix) error {
+	return f.readCopies(ctx, link, wanted, func(rows []mirror.SourceTenant) error { return f.follow(ctx, link, rows) })
+}
+
+// readCopies passes the copies of some tenants to take, a few at a time. An answer has only as many as fit.
+func (f *tenantFollower) readCopies(ctx context.Context, link *mirror.Link, wanted []tenant.Prefix, take func([]mirror.SourceTenant) error) error {
 	for len(wanted) > 0 {
 		rows, err := f.ask(ctx, link, report.CopyQuery{Tenants: wanted, Whole: true})
 		if err != nil {
@@ -263,7 +272,7 @@ func (f *tenantFollower) followAll(ctx context.Context, link *mirror.Link, wante
 		}
 		wanted = left
 		for some := range slices.Chunk(slices.DeleteFunc(rows, isLeft), itemsPerRequest) {
-			if err := f.follow(ctx, link, some); err != nil {
+			if err := take(some); err != nil {
 				return err
 			}
 		}
@@ -340,8 +349,9 @@ func (f *tenantFollower) fence(ctx context.Context, link *mirror.Link, rows []mi
 	return errors.Join(failure, f.followAll(ctx, link, promoted))
 }
 
-// report says what does not follow, after a pass over all tenants. It completes the places.
-func (f *tenantFollower) report(link *mirror.Link, rows []mirror.SourceTenant, places []plan.Place) {
+// report says what does not follow, after a pass over all tenants. It completes the places, and returns further ones for the copied
+// tenants that the source lacks.
+func (f *tenantFollower) report(link *mirror.Link, rows []mirror.SourceTenant, places []plan.Place) (lacking []plan.Place) {
 	image := f.home.Metadata.Image()
 	tenants := reasons{}
 	parts := reasons{}
@@ -383,9 +393,11 @@ func (f *tenantFollower) report(link *mirror.Link, rows []mirror.SourceTenant, p
 			kept[p] = f.followed[p]
 			tenants[name] = "the source has deleted it, so it was suspended here; delete it, or fail it over and resume it"
 		}
+		lacking = append(lacking, plan.Place{SelectedTenant: report.SelectedTenant{Name: name, Prefix: p, Skipped: tenants[name]}})
 	}
 	f.followed = kept
 	f.status.setShared(plan.SharedTopics(rows))
 	f.status.skip(report.SkippedTenant, tenants)
 	f.status.skip(report.SkippedOfTenant, parts)
+	return lacking
 }

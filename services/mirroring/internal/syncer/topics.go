@@ -28,6 +28,8 @@ type topicFollower struct {
 	*linkView
 	// suspects are the topics that the source's brokers have called deleted or recreated, and since when.
 	suspects map[string]time.Time
+	// skippedSince has the topics that the last round has skipped, and since when all rounds have.
+	skippedSince map[string]time.Time
 }
 
 // selectTopics returns the names of the topics that a link selects, in order.
@@ -244,6 +246,8 @@ func (f *topicFollower) noteDifferences(r *topicRound, outcomes map[string]mirro
 // selection returns a row for each selected topic. It is called after the round's changes.
 func (f *topicFollower) selection(r *topicRound) []report.SourceTopic {
 	rows := make([]report.SourceTopic, len(r.selected))
+	earlier := f.skippedSince
+	f.skippedSince = map[string]time.Time{}
 	for i, name := range r.selected {
 		t := r.topics[name]
 		m := f.mirrors[name]
@@ -253,6 +257,10 @@ func (f *topicFollower) selection(r *topicRound) []report.SourceTopic {
 			r.skipped[name] = "the mirror here is of an earlier topic of that name, and is kept until 'chancery mirrors resync'"
 		}
 		rows[i] = report.SourceTopic{Topic: name, Partitions: int32(len(t.Epochs)), Replicas: t.Replicas, Skipped: r.skipped[name]}
+		if rows[i].Skipped != "" && f.link.TenantOf(name) != "" && !f.home.dry {
+			f.skippedSince[name] = cmp.Or(earlier[name], time.Now())
+			rows[i].MayPass = time.Since(f.skippedSince[name]) < report.SettleTime
+		}
 	}
 	return rows
 }

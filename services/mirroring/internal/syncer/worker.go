@@ -25,7 +25,7 @@ const minRest = 200 * time.Millisecond
 //
 // The first runs rounds. In each, the parts for topics, offsets and access bring this cluster up to date, and between them the promoter
 // looks at the source. Each part has its own state, and they share a linkView. The other two goroutines do what must not wait for a round:
-// the ender opens sealed topics, and the tenantFollower copies revocations.
+// the ender opens sealed topics and drives trials, and the tenantFollower copies revocations.
 type worker struct {
 	*linkView
 	cancel context.CancelFunc
@@ -115,7 +115,7 @@ func (w *worker) reschedule(earlier snapshot) {
 
 // sameStage reports whether two states of a tenant differ in nothing that a round acts on.
 func sameStage(a, b *mirror.Tenant) bool {
-	return a.State == b.State && a.Hold == b.Hold && a.Epoch == b.Epoch && (a.SourceFenced == b.SourceFenced || a.HasEnded())
+	return a.State == b.State && a.Hold == b.Hold && a.Trial == b.Trial && a.Epoch == b.Epoch && (a.SourceFenced == b.SourceFenced || a.HasEnded())
 }
 
 // step does what is due, and returns the pause until the next step.
@@ -183,16 +183,19 @@ func (w *worker) round(ctx context.Context) error {
 	}
 	errs = append(errs, w.promoter.unfence(ctx))
 	listedAt := time.Now()
-	tenantsErr := w.followTenants(ctx)
+	places, tenantsErr := w.followTenants(ctx)
 	tenantsBeforeTopics := w.tenants
 	groups := w.readRoundsGroups(ctx)
 	topics, err := w.contact(ctx, nil)
 	if err != nil {
 		return err
 	}
+	topics.dropDeletedCopies(places)
+	deleted, deletionsErr := w.topics.followDeletions(ctx, topics, places)
+	w.offsets.forgetTopics(groups.groupView, deleted)
 	withConfigs := w.beginConfigs(ctx)
 	r, topicsErr := w.topics.followTopics(ctx, topics, withConfigs)
-	errs = append(errs, tenantsErr, groups.err, topicsErr)
+	errs = append(errs, tenantsErr, groups.err, deletionsErr, topicsErr)
 	if r.rows != nil && tenantsErr == nil {
 		w.status.setSelected(listedAt, r.rows)
 	}
@@ -203,7 +206,10 @@ func (w *worker) round(ctx context.Context) error {
 	if withConfigs {
 		errs = append(errs, w.access.followAccess(ctx, groups.ifComplete()))
 	}
-	errs = append(errs, w.topics.stopLost(ctx, topics), w.promoter.watchPromoted(ctx, topics))
+	if deletionsErr == nil {
+		errs = append(errs, w.topics.stopLost(ctx, topics))
+	}
+	errs = append(errs, w.promoter.watchPromoted(ctx, topics))
 	return errors.Join(errs...)
 }
 
@@ -251,30 +257,33 @@ func (w *worker) followOffsets(ctx context.Context, groups roundsGroups, r *topi
 		w.nextConfigs = time.Time{} // The next round is the first with the groups, whose configs must not wait.
 		return nil
 	}
+	if w.link.CopiesTenants() && !w.home.dry {
+		w.offsets.followGroupDeletions(ctx, groups.groupView, r.topics)
+	}
 	complete := completeness{all: groups.err == nil && r.followed, except: r.unfinished}
 	err := w.offsets.addReading(ctx, groups.at, groups.groupView, r.topics, complete, withConfigs)
 	w.nextCommit = time.Now()
 	return err
 }
 
-// followTenants comes before the topics, so that a new tenant has its ACLs before its records.
-func (w *worker) followTenants(ctx context.Context) error {
+// followTenants comes before the topics, so that a new tenant has its ACLs before its records. It returns the selected tenants.
+func (w *worker) followTenants(ctx context.Context) ([]plan.Place, error) {
 	if !w.link.CopiesTenants() {
-		w.status.setTenants(nil)
+		w.status.setTenants(nil, nil)
 		w.status.skip(report.SkippedTenant, nil)
 		w.status.skip(report.SkippedOfTenant, nil)
-		return nil
+		return nil, nil
 	}
 	places, err := w.follower.pass(ctx, w.link, nil)
 	if err == nil || places != nil {
-		w.status.setTenants(lists.Map(places, func(p plan.Place) report.SelectedTenant { return p.SelectedTenant }))
+		w.status.setTenants(lists.Map(places, func(p plan.Place) report.SelectedTenant { return p.SelectedTenant }), w.tenants)
 	}
 	if w.home.dry {
 		w.expected = lists.Index(places, func(p plan.Place) (tenant.Prefix, bool) { return p.Prefix, p.Follows && p.Skipped == "" })
 	}
 	w.refresh()
 	if err != nil {
-		return fmt.Errorf("copying tenants: %w", err)
+		return places, fmt.Errorf("copying tenants: %w", err)
 	}
-	return nil
+	return places, nil
 }

@@ -1,0 +1,26 @@
+package records
+
+import (
+	"context"
+	"io"
+
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/cli/output"
+	"chancery.example/chancery.git/services/cli/session"
+)
+
+// SavedSender sends records that were saved as lines of JSON, with the checks of 'chancery produce'.
+type SavedSender struct{ replayed replayFlags }
+
+// Flags declares those that decide on the records' partitions and timestamps.
+func (r *SavedSender) Flags(f *pflag.FlagSet) { r.replayed.add(f) }
+
+// Send returns when the cluster has acknowledged all lines.
+func (r *SavedSender) Send(ctx context.Context, s *session.Session, topic string, lines io.Reader) error {
+	reader := recordReader{replayFlags: r.replayed, input: output.FormatJSON, partition: browse.AnyPartition, topic: topic}
+	p := produceFlags{recordReader: reader, acks: "all", compression: "none", saved: lines}
+	return p.send(ctx, s, kafkaadmin.Selection{Topic: topic}, nil)
+}
