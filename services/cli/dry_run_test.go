@@ -112,6 +112,9 @@ mirrors resync --link l --recreate --execute
 mirrors promote --link l --execute
 mirrors failover --link l --execute
 mirrors reverse u --link idle --execute # "u"
+mirrors recover lost.jsonl --execute
+mirrors try --link l --execute # only whole tenants
+mirrors discard --link l --execute # only whole tenants
 recovery purge t --execute # recovery.points.enable
 recovery confirm --execute # recovery.points.enable
 apply -f new.yaml --execute
@@ -152,6 +155,7 @@ chancery tenants create acme principals=User:former && chancery tenants alter ac
 chancery tenants create globex && chancery topics create @acme/own @acme/other
 chancery tenants share @acme/own --with globex && chancery tenants suspend globex
 chancery links create l --source $SERVER --topics t --groups '' --tenant acme && chancery mirrors list --link l --wait
+echo '{"topic":"t","value":"lost"}' > lost.jsonl
 chancery links create idle --source $SERVER --topics none --tenant acme --unchecked
 chancery controllerd backup --to backup --admin $CONTROLLER`
 

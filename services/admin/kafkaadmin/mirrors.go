@@ -146,7 +146,8 @@ func (a *Admin) ChangeMirrors(ctx context.Context, validateOnly bool, changes ..
 	refusals, err := a.MirrorRefusals(ctx, validateOnly, changes)
 	for i, refusal := range refusals {
 		if refusal == nil {
-			accepted = append(accepted, cmp.Or(changes[i].Topic, changes[i].Tenant.Add("*")))
+			pattern := changes[i].Tenant.Add("*")
+			accepted = append(accepted, cmp.Or(changes[i].Topic, pattern))
 		}
 	}
 	return accepted, errors.Join(append(refusals, err)...)

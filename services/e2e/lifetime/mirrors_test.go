@@ -29,8 +29,6 @@ type link struct {
 	discarded bool
 	// unsaved are the stranded records that the reversal must save, unless they expire first.
 	unsaved []*record
-	// hasOldPipeline is set while the old primary has the pipeline's topics from before a failover.
-	hasOldPipeline bool
 }
 
 func (k *link) has(trait string) bool { return slices.Contains(k.traits, trait) }
@@ -104,7 +102,8 @@ func (l *life) cutLink(*topic, int) {
 	}
 }
 
-// deleteMirror does what the runbook says about a mirror whose source is deleted. The topic must not come back meanwhile.
+// deleteMirror does what the runbook says about a mirror whose source is deleted, which also ends the day of a whole tenant's deleted copy. The
+// topic must not come back meanwhile.
 func (l *life) deleteMirror(t *topic) {
 	l.await(ruleStuck, "the deletion of the mirror of "+t.name, func() error {
 		return l.standby.run("topics", "delete", l.standby.stored(t), "--if-exists").want(0)
@@ -268,8 +267,8 @@ func (l *life) readSaved(file string) map[int]bool {
 		}
 		if err := lines.Decode(&line); errors.Is(err, io.EOF) {
 			return ids
-		} else if err == nil && line.Topic == l.standby.prefix+schemasTopic {
-			continue
+		} else if err == nil && slices.Contains([]string{schemasTopic, inputTopic, outputTopic}, strings.TrimPrefix(line.Topic, l.standby.prefix)) {
+			continue // A reversal saves all of the pipeline's topics, which were recreated.
 		} else if err != nil || len(line.Headers) != 1 {
 			l.fail(ruleReport, "the saved records cannot be read: %v in %.500s", err, text)
 		}

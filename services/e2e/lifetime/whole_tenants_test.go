@@ -79,24 +79,16 @@ func (l *life) resetPipeline() {
 	if l.has(wholeTenants) {
 		l.noteTiering()
 		l.pipeline.stop()
-		l.primary.deletePipelinesTopics()
-		l.link.hasOldPipeline = true
+		s := l.primary
+		s.mustRun("topics", "delete", s.prefix+inputTopic, s.prefix+outputTopic, "--if-exists")
 		l.pipeline = startPipeline(l.primary)
 	}
 }
 
-func (s *site) deletePipelinesTopics() {
-	s.mustRun("topics", "delete", s.prefix+inputTopic, s.prefix+outputTopic, "--if-exists")
-}
-
-// reversedTopics returns the arguments of a reversal. Whole tenants need none, once the topics that have been recreated are gone.
+// reversedTopics returns the arguments of a reversal. Whole tenants need none, also if they have recreated topics.
 func (l *life) reversedTopics() (names []string) {
 	s := l.standby
 	if l.has(wholeTenants) {
-		if l.link.hasOldPipeline {
-			s.deletePipelinesTopics()
-			l.link.hasOldPipeline = false
-		}
 		return nil
 	}
 	if len(l.schemas) > 0 {

@@ -260,9 +260,12 @@ func (h home) deleteEach(ctx context.Context, groups []plan.Group, request func(
 	var mu sync.Mutex
 	workers.Each(len(groups), 4*fanOut, func(i int) {
 		resp, err := h.askCoordinator(ctx, h.shardOf(groups[i]), request(groups[i]))
+		if err == nil {
+			err = deletionRefusal(resp)
+		}
 		mu.Lock()
 		defer mu.Unlock()
-		if err := cmp.Or(err, deletionRefusal(resp)); err != nil {
+		if err != nil {
 			failures[groups[i]] = err
 		}
 	})
