@@ -127,6 +127,9 @@ func (l *linkFlags) add(f *pflag.FlagSet) {
 	l.configs = map[string]string{}
 	setting := func(name, short, usage string) {
 		f.FuncP(name, short, usage, func(text string) error {
+			if !strings.HasSuffix(usage, repeatable) {
+				delete(l.settings, name)
+			}
 			l.settings[name] = append(l.settings[name], text)
 			return kafkaadmin.SetLinkSetting(&mirror.Link{}, name, l.settings[name], time.Now())
 		})

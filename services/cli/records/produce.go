@@ -199,10 +199,7 @@ func (p *produceFlags) send(ctx context.Context, s *session.Session, target kafk
 		s.Note("Checked %s.", phrase.Count(sent, "record"))
 		return s.DoneUnless(err, "TOPIC", session.StatusValid, target.Topic)
 	}
-	if p.saved != nil {
-		return d.outcome(s, sent, err)
-	}
-	return d.report(s, d.outcome(s, sent, err))
+	return d.report(s, sent, err, p.saved == nil)
 }
 
 // checkSize is for a dry run. What compression saves, only the cluster can judge.
@@ -386,8 +383,8 @@ func (d *delivery) watch(ctx context.Context, s *session.Session, out *producer)
 	return nil
 }
 
-// outcome returns the first failure, and says how far the sending has come by then.
-func (d *delivery) outcome(s *session.Session, sent int64, inputErr error) error {
+// report returns the first failure, and says how far the sending has come by then.
+func (d *delivery) report(s *session.Session, sent int64, inputErr error, withTable bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	err := d.err
@@ -395,14 +392,11 @@ func (d *delivery) outcome(s *session.Session, sent int64, inputErr error) error
 		err = inputErr
 	}
 	if err != nil && sent > 0 {
-		s.Say("Stopped with %s sent and %d acknowledged.", phrase.Count(sent, "record"), d.acknowledged)
+		defer s.Say("Stopped with %s sent and %d acknowledged.", phrase.Count(sent, "record"), d.acknowledged)
 	}
-	return err
-}
-
-func (d *delivery) report(s *session.Session, err error) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	if !withTable {
+		return err
+	}
 	rows := slices.SortedFunc(maps.Values(d.partitions), func(a, b *delivered) int { return cmp.Compare(a.Partition, b.Partition) })
 	return session.List(s, "records in the input", rows, err, "PARTITION RECORDS FIRST-OFFSET LAST-OFFSET", func(p *delivered) output.Row {
 		return output.Row{p.Shown(), p.Records, p.FirstOffset, p.LastOffset}

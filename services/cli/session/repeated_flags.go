@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,8 +12,8 @@ import (
 )
 
 // RefuseRepeatedFlags fails if a command line gives several values to a flag that takes one. Only the last would count, and the command would
-// succeed without the others. The flags that all commands have are exempt, so that a word at the end can override an alias. line has all
-// words after the program's name.
+// succeed without the others. Amounts, formats and the flags that all commands have are exempt, so that a word at the end can override an
+// alias. line has all words after the program's name.
 func RefuseRepeatedFlags(c *cobra.Command, line []string) error {
 	if c.DisableFlagParsing {
 		return nil
@@ -40,5 +41,7 @@ func takesOneValue(f *pflag.Flag) bool {
 	kind := f.Value.Type()
 	isList := strings.HasSuffix(kind, "Slice") || strings.HasSuffix(kind, "Array") || strings.HasPrefix(kind, "stringTo")
 	isSwitch := f.NoOptDefVal != ""
-	return !isCommon && !isList && !isSwitch && !strings.Contains(f.Usage, "repeatable")
+	placeholder, _ := pflag.UnquoteUsage(f)
+	selectsNothing := slices.Contains([]string{"BYTES", "SIZE", "DURATION", "FORMAT", "CODEC"}, placeholder)
+	return !isCommon && !selectsNothing && !isList && !isSwitch && !strings.Contains(f.Usage, "repeatable")
 }
