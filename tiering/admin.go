@@ -25,6 +25,7 @@ func (s *Server) Offer(a *adminport.Server) {
 		s.check(w, r, tieringclient.CheckOptions{
 			Repair: q.Get("repair") == "true", ForgetMissing: q.Get("forget-missing") == "true",
 			ForgetDamaged: q.Get("forget-damaged") == "true", ForgetOrphans: q.Get("forget-orphans") == "true",
+			AcceptOlder: q.Get("accept-older") == "true",
 		})
 	})
 	a.Handle("GET "+tieringclient.ProgressPath, adminport.Inspect, func(w http.ResponseWriter, r *http.Request) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -37,7 +39,7 @@ const inventoryReaders = 16
 type Shortfall struct {
 	// Skipped counts objects, by reason.
 	Skipped map[string]int
-	// Gaps name the offsets between a partition's first and last segment that no object holds.
+	// Gaps name the offsets between a partition's first and last segment that no object holds, or only one that lacks some keys.
 	Gaps []string
 }
 
@@ -72,8 +74,8 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 	defer store.Close()
 
 	scan := &storeScan{
-		store: store, image: image, node: node, skipped: map[string]int{},
-		logs: map[kafka.TopicIDPartition]*backup.Log{}, segments: map[kafka.TopicIDPartition][]remotestate.Entry{},
+		store: store, image: image, node: node, skipped: map[string]int{}, tableStarts: map[kafka.TopicIDPartition]int64{},
+		logs: map[kafka.TopicIDPartition]*backup.Log{}, segments: map[kafka.TopicIDPartition][]remotestate.Found{},
 	}
 	prefixes := append([]string{config.Store.Prefix}, formerPrefixes...)
 	slices.Sort(prefixes)
@@ -96,8 +98,8 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 	if len(scan.logs)+len(scan.skipped) == 0 {
 		return nil, nil, fmt.Errorf("the store has no segments of cluster %s; check the bucket and rsm.config.prefix", image.ClusterID())
 	}
-	inventory := scan.inventory()
-	return inventory, &Shortfall{Skipped: scan.skipped, Gaps: scan.gaps(inventory)}, nil
+	gaps := scan.listSegments()
+	return scan.inventory(), &Shortfall{Skipped: scan.skipped, Gaps: gaps}, nil
 }
 
 // storeScan collects the objects of a store.
@@ -108,8 +110,10 @@ type storeScan struct {
 
 	mu       sync.Mutex
 	logs     map[kafka.TopicIDPartition]*backup.Log
-	segments map[kafka.TopicIDPartition][]remotestate.Entry
+	segments map[kafka.TopicIDPartition][]remotestate.Found
 	skipped  map[string]int
+	// tableStarts has the partitions with an object that a round has written, and the highest log start offset that a round has seen.
+	tableStarts map[kafka.TopicIDPartition]int64
 }
 
 func (c *storeScan) skip(format string, args ...any) {
@@ -167,24 +171,66 @@ func (c *storeScan) add(t *metadata.Topic, s *objectstore.SegmentMetadata, x *ob
 	}
 
 	segment := keeper.RecordOf(t.Name, s, copied.UnixMilli())
-	c.segments[segment.Partition] = append(c.segments[segment.Partition], remotestate.Entry{Segment: segment, State: segment.State})
-	number, _ := metashards.NumberOf(c.image, segment.Partition)
-	shard := c.logOf(c.image.TopicByName(internaltopic.RemoteLogMetadata), number)
-	shard.Values = append(shard.Values, remotelog.Append(nil, segment))
+	found := remotestate.Found{Entry: remotestate.Entry{Segment: segment, State: segment.State}, Stamp: x.Stamp}
+	c.segments[segment.Partition] = append(c.segments[segment.Partition], found)
+	if x.Stamp != (remotelog.Stamp{}) && len(x.LeaderEpochs) > 0 {
+		c.tableStarts[segment.Partition] = max(c.tableStarts[segment.Partition], x.LeaderEpochs[0].StartOffset)
+	}
 }
 
-// gaps finds what the restored partitions would lack, by the rules that their passes will follow.
-func (c *storeScan) gaps(inventory *backup.Inventory) []string {
-	var gaps []string
-	for _, l := range inventory.Logs {
+// listSegments writes each partition's segments into the log of its shard, and returns what the partitions lack, by the rules that their
+// passes will follow.
+func (c *storeScan) listSegments() (gaps []string) {
+	for key, found := range c.segments {
+		l := c.logs[key]
+		tableStart, isTable := c.tableStarts[key]
+		// Earlier records were already deleted when the last segment was copied, or when a round dropped their tombstones.
+		l.Start = min(max(l.Start, l.Epochs[0].StartOffset, tableStart), l.End)
 		log := &remotestate.Log{Epochs: l.Epochs, Start: l.Start, LocalStart: l.End, End: l.End}
-		segments := remotestate.SegmentsOf(c.segments[kafka.TopicIDPartition{TopicID: l.TopicID, Partition: l.Partition}])
-		line := remotestate.LineageOf(segments, log)
-		for _, g := range line.Lacks(log) {
-			gaps = append(gaps, fmt.Sprintf("%s-%d offsets %d-%d", l.Topic, l.Partition, g.Start, g.End-1))
+		if isTable { // A copy of the bucket may also have objects that rounds have replaced long ago.
+			found = remotestate.Newest(found, log)
+		}
+		number, _ := metashards.NumberOf(c.image, key)
+		shard := c.logOf(c.image.TopicByName(internaltopic.RemoteLogMetadata), number)
+		for _, f := range found {
+			shard.Values = append(shard.Values, remotelog.Append(nil, f.Segment))
+		}
+		if isTable {
+			shard.Values = append(shard.Values, remotelog.Append(nil, compactionOf(found)))
+		}
+		for _, lack := range lacksOf(found, log) {
+			gaps = append(gaps, fmt.Sprintf("%s-%d offsets %s", l.Topic, l.Partition, lack))
 		}
 	}
+	slices.Sort(gaps)
 	return gaps
+}
+
+// compactionOf returns the state with which a salvaged table begins. Its purged offset keeps the older objects from being adopted later.
+func compactionOf(found []remotestate.Found) *remotelog.Compaction {
+	nowMs := time.Now().UnixMilli()
+	return &remotelog.Compaction{Topic: found[0].Topic, Partition: found[0].Partition, CompactionState: remotelog.CompactionState{
+		RoundMs: nowMs, Erasure: remotelog.Erasure{ReturnedMs: nowMs},
+		PurgedOffset: remotestate.PurgedBelow(found, remotelog.CompactionState{PurgedOffset: math.MaxInt64}),
+	}}
+}
+
+// lacksOf describes the offsets of a log that some segments do not have, or have without some of their keys.
+func lacksOf(found []remotestate.Found, log *remotestate.Log) (lacks []string) {
+	line := remotestate.LineageOf(remotestate.SegmentsOf(remotestate.EntriesIn(found)), log)
+	for _, g := range line.Lacks(log) {
+		lacks = append(lacks, fmt.Sprintf("%d-%d", g.Start, g.End-1))
+	}
+	isTorn := map[uuid.UUID]bool{}
+	for _, f := range found {
+		isTorn[f.ID] = !log.Has(f.Stamp.Reliance)
+	}
+	for s := range line.Spans(log.Start, nil) { // Only an index can fail, and there is none.
+		if isTorn[s.ID] {
+			lacks = append(lacks, fmt.Sprintf("%d-%d in part, because compaction has replaced some of them by records that no object has", s.First, s.Last))
+		}
+	}
+	return lacks
 }
 
 func (c *storeScan) inventory() *backup.Inventory {
@@ -193,9 +239,6 @@ func (c *storeScan) inventory() *backup.Inventory {
 		out.Nodes = append(out.Nodes, b.ID)
 	}
 	for _, l := range c.logs {
-		if l.Epochs != nil {
-			l.Start = max(l.Start, l.Epochs[0].StartOffset) // Earlier records were already deleted when the last segment was copied.
-		}
 		out.Logs = append(out.Logs, *l)
 	}
 	slices.SortFunc(out.Logs, func(a, b backup.Log) int {

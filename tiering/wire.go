@@ -106,7 +106,7 @@ func (s *Server) depsOfPasses() passes.Deps {
 		Settings: s.settings, Limits: s.limits, View: s.view, Replicas: s.replicas, Store: s.store, Shards: s.shards,
 		Ownership: s.ownership,
 		Peers:     s.deps.Peers, Usage: s.deps.Usage, Clock: s.deps.Clock, Logger: s.deps.Logger,
-		Needed: needed, KeptByPoints: s.points.Keeps,
+		Needed: needed, Packed: s.points.Packed, KeptByPoints: s.points.Keeps,
 		OnPartitions: s.followPartitions, OnLeader: s.learnLeader, OnCompaction: s.noteCompaction,
 	}
 }

@@ -112,6 +112,7 @@ mirrors resync --link l --recreate --execute
 mirrors promote --link l --execute
 mirrors failover --link l --execute
 mirrors reverse u --link idle --execute # "u"
+mirrors accept --link l --execute
 mirrors recover lost.jsonl --execute
 mirrors try --link l --execute # only whole tenants
 mirrors discard --link l --execute # only whole tenants

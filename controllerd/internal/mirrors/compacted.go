@@ -67,6 +67,7 @@ func (e *topicEdit) review(c *mirror.Change) error {
 				return err
 			}
 		}
+		state.Differs = state.Differs && p.Unproven && p.CutOffset == nil
 		state.Unproven = p.Unproven
 		state.CutOffset = p.CutOffset
 		state.Recopy = p.CutOffset != nil

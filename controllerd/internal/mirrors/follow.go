@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/controllerd/internal/topicids"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -108,11 +109,17 @@ func (m *Rules) createMirror(q *request, link *mirror.Link, c *mirror.Change) ([
 	if err := CheckServedHere(m.Image, c.Topic); err != nil && link.TenantOf(c.Topic) == "" {
 		return nil, err
 	}
-	// The source's configs come first. If the link's tiering does not go with compaction, the topic must stay compacted.
-	valid := func(configs map[string]string) error { return m.node().CheckTopic(configs, nil) }
+	// The source's configs come first. If this cluster cannot compact in its store, a compacted topic stays on the disks.
+	valid := func(configs map[string]string) error { return m.checkConfigs(configs, nil) }
 	followed := withAccepted(nil, c.Configs, valid)
 	configs := withAccepted(followed, link.Configs, valid)
-	if c.Configs[string(configdef.RemoteStorageEnable)] == "true" && !configdef.RemoteLogStorageSystemEnable.Of(m.node()) {
+	tiering, forget := m.recallTiering(link, c.Topic)
+	if err := m.checkMayDecide(c.Configs, link.Configs, tiering); err != nil {
+		return nil, err
+	}
+	configs = withAccepted(configs, tiering, valid)
+	isHistory := c.Configs[string(configdef.RemoteStorageEnable)] == "true" && !configdef.AsksForRemoteCompaction(c.Configs)
+	if isHistory && !configdef.RemoteLogStorageSystemEnable.Of(m.node()) {
 		return nil, errcode.PolicyViolation.Errorf("Its history is tiered, and this cluster has no object store to hold it. Add one, or give "+
 			"the link -c %s=false to keep it all on disks.", configdef.RemoteStorageEnable)
 	}
@@ -147,11 +154,11 @@ func (m *Rules) createMirror(q *request, link *mirror.Link, c *mirror.Change) ([
 	q.claimedBytes[metadata.TopicPool(m.Image, c.Topic)] += state.TableBytes * int64(replicas)
 	q.created[c.Topic] = outcomeOf(records, followed)
 	startPartitions(records, state, c)
-	return append(records, metadata.StoreMirrorTopic(m.Image, id, state)...), nil
+	return slices.Concat(records, forget, metadata.StoreMirrorTopic(m.Image, id, state)), nil
 }
 
 func newMirror(c *mirror.Change, replicas int, configs map[string]string) NewTopic {
-	return NewTopic{Name: c.Topic, Partitions: c.PartitionCount, Replicas: replicas, Configs: configs}
+	return NewTopic{Name: c.Topic, Partitions: c.PartitionCount, Replicas: replicas, Configs: configs, HasChosenConfigs: configdef.AsksForRemoteCompaction(configs)}
 }
 
 // outcomeOf describes a new mirror by the records that create its topic.
@@ -255,7 +262,10 @@ func (m *Rules) followConfigs(e *topicEdit, source map[string]string) {
 		}
 	}
 	after := withAccepted(local, wanted, func(after map[string]string) error {
-		if err := m.node().CheckTopic(after, local); err != nil {
+		if configdef.AsksForRemoteCompaction(after) && !configdef.RemoteStorageEnable.In(local) {
+			return errcode.InvalidConfig.Errorf("Only the operator tiers a compacted mirror that is on the disks.")
+		}
+		if err := m.checkConfigs(after, local); err != nil {
 			return err
 		}
 		return m.Topics.CheckConfigs(e.topic, local, after)
@@ -274,6 +284,7 @@ func (m *Rules) followConfigs(e *topicEdit, source map[string]string) {
 			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(resource.Type), ResourceName: resource.Name, Name: key, Value: &value})
 		}
 	}
+	records = append(records, clustersettings.NoteRemoteCompaction(m.Image, after)...)
 	e.state.Followed = followed
 	e.state.Overridden = overridden
 	e.records = slices.Concat(e.records, records, m.Topics.ClearELR(records))

@@ -5,6 +5,7 @@ import (
 	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/nodepool"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -28,7 +29,7 @@ func (m *Rules) checkRoom(q *request, c *mirror.Change, state *mirror.Topic, rep
 	}
 	needed := saturate.Mul(state.TableBytes, int64(replicas))
 	refuse := func(lack string) error {
-		return errcode.PolicyViolation.Errorf("It is compacted and tiered, and its mirror must be on the disks, where %s would need %s. %s",
+		return errcode.PolicyViolation.Errorf("It is compacted and tiered, and its mirror would be on the disks, where %s would need %s. %s",
 			phrase.Count(replicas, "replica"), phrase.Size(needed), lack)
 	}
 	if owner := m.Image.Tenants().Get(tenant.PrefixOf(c.Topic)); owner != nil && !state.WithTenant {
@@ -51,7 +52,7 @@ func (m *Rules) checkRoom(q *request, c *mirror.Change, state *mirror.Topic, rep
 		}
 	}
 	free = max(free-m.promisedBytes(pool)-q.claimedBytes[pool], 0)
-	const remedy = " Add disks, or give the link fewer replicas."
+	const remedy = " Tier it with the link's -c remote.storage.enable=true, add disks, or give the link fewer replicas."
 	switch {
 	case reported < replicas:
 		return refuse("The storage nodes have yet to report their free space.")
@@ -68,6 +69,9 @@ func (m *Rules) promisedBytes(pool nodepool.Name) (sum int64) {
 	for id, state := range m.Image.Mirrors().Topics() {
 		t := m.Image.Topic(id)
 		if t == nil || state.TableBytes == 0 || !state.IsMirror() || metadata.TopicPool(m.Image, t.Name) != pool {
+			continue
+		}
+		if configdef.RemoteStorageEnable.In(m.Image.Config(metadata.ResourceTopic, t.Name)) { // The operator has tiered it since.
 			continue
 		}
 		sum += max(state.TableBytes-m.Room.CopiedBytes[id], 0) * int64(len(t.Partitions[0].Replicas))

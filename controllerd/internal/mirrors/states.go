@@ -153,6 +153,9 @@ func (e *topicEdit) apply(q *request, c *mirror.Change) error {
 		return e.reverse(link, c)
 	case mirror.FollowDeletion:
 		return e.followDeletion(q, c)
+	case mirror.Accept:
+		e.accept()
+		return nil
 	case mirror.ConfirmCut:
 		e.confirmCuts(c)
 		return nil
@@ -226,6 +229,7 @@ func (e *topicEdit) stop(c *mirror.Change) error {
 		if state.Stop == nil || (isOfWholeTopic && state.Stop.Reason != p.Stop.Reason) {
 			detail := strings.ToValidUTF8(p.Stop.Detail[:min(len(p.Stop.Detail), maxStopDetailBytes)], "")
 			state.Stop = &mirror.Stop{Reason: p.Stop.Reason, Detail: detail, SinceMs: e.m.Now.UnixMilli()}
+			state.Differs = state.Differs || p.Stop.Reason == mirror.Compacted && e.compacts()
 			e.state.Partitions[p.Number] = state
 		}
 	}
@@ -303,7 +307,7 @@ func (e *topicEdit) recreate(q *request) ([]metarecord.Record, error) {
 		return nil, err
 	}
 	e.delete(q, "a request asks to copy it again")
-	return e.finish(), nil
+	return append(e.rememberTiering(), e.finish()...), nil
 }
 
 // checkNotStopped refuses a promotion that could never have all of the source's records.
@@ -387,7 +391,7 @@ func (e *topicEdit) open(c *mirror.Change) error {
 		end.Aborted = end.Aborted[:min(len(end.Aborted), mirror.MaxAborted)]
 		e.state.Partitions[number] = mirror.Partition{
 			StartOffset: state.StartOffset, SealEpoch: state.SealEpoch, SourceEndOffset: state.SourceEndOffset, End: end,
-			Unproven: state.Unproven,
+			Unproven: state.Unproven, Differs: state.Differs,
 		}
 		if e.state.Trial { // The mirror goes on afterwards, so a stop must stay.
 			state.End = end
@@ -454,6 +458,7 @@ func (e *topicEdit) reverse(link *mirror.Link, c *mirror.Change) error {
 		}
 		e.state.Partitions[number] = mirror.Partition{
 			CutOffset: p.CutOffset, Recopy: p.Recopy && p.CutOffset != nil, StartOffset: p.StartOffset, Unproven: e.compacts(),
+			Differs: e.state.Partitions[number].Differs,
 		}
 	}
 	if c.KeepHistory {

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/controllerd/internal/tenants"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -173,7 +174,7 @@ func (m *Manager) alterResource(q *configRequest, r resourceName, alterations []
 	}
 	if kind == configdef.TopicResource {
 		q.altered[r.name] = is.Stored()
-		records = append(records, m.noteRemoteCompaction(is.Stored())...)
+		records = append(records, clustersettings.NoteRemoteCompaction(m.image, is.Stored())...)
 		q.ofDefaults = append(q.ofDefaults, defaultRecords(r.name, m.image.TopicByName(r.name).ID, was, is)...)
 	}
 	return records, nil

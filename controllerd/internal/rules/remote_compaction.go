@@ -25,18 +25,30 @@ func (m *Manager) checkChosenConfigs(topic string, after configdef.Layers, befor
 	if holdsSchemas(topic) {
 		return errcode.InvalidConfig.Errorf("Topic '%s' cannot be tiered, because the schema registry reads it only from the storage nodes.", topic)
 	}
-	if t := m.image.TopicByName(topic); t != nil && m.image.Mirrors().Topic(t.ID).IsReadOnly() {
-		return errcode.InvalidConfig.Errorf("Topic '%s' cannot become both compacted and tiered until its mirror or its restore has ended.", topic)
+	if t := m.image.TopicByName(topic); t != nil {
+		if err := m.checkTieringOfCopy(t); err != nil {
+			return err
+		}
 	}
 	return m.node().CheckChosenTopic(after, before)
 }
 
-// noteRemoteCompaction returns the record that must accompany the cluster's first topic that a user makes compacted and tiered.
-func (m *Manager) noteRemoteCompaction(stored map[string]string) []metarecord.Record {
-	if !configdef.AsksForRemoteCompaction(stored) || clustersettings.HasChosenRemoteCompaction(m.image) {
+// checkTieringOfCopy refuses to make a topic compacted and tiered while a restore fills it, or while its mirror is about to drop records.
+// Those would be uploaded, and then copied again with the same leader epochs.
+func (m *Manager) checkTieringOfCopy(t *metadata.Topic) error {
+	state := m.image.Mirrors().Topic(t.ID)
+	if !state.IsReadOnly() {
 		return nil
 	}
-	return []metarecord.Record{clustersettings.RemoteCompactionChosen()}
+	if state.Restoring() != nil {
+		return errcode.InvalidConfig.Errorf("Topic '%s' cannot become both compacted and tiered until its restore has ended.", t.Name)
+	}
+	for number, p := range state.Partitions {
+		if p.CutOffset != nil {
+			return errcode.InvalidConfig.Errorf("Partition %d of topic '%s' is about to drop records. Tier it once it is copied again.", number, t.Name)
+		}
+	}
+	return clustersettings.Require(m.image, clustersettings.TieredTableMirrors)
 }
 
 // dropUnchosenCompaction returns the records that remove compact from the cleanup.policy of tiered topics, if no user of the cluster has

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -37,6 +38,7 @@ func pairsOf(words string) (pairs []string) {
 func newTableWorld(t *testing.T) *world {
 	w := newWorld(t, map[string]string{"remote.log.storage.system.enable": "true"})
 	w.up(1)
+	w.declareSetup(1, &report.Setup{Version: "1.2.0"})
 	w.mustMirror(mirror.Change{Action: mirror.CreateLink, Link: testLink("old")})
 	return w
 }
@@ -238,22 +240,75 @@ func TestAKeptPolicyDoesNotCompactATieredTopic(t *testing.T) {
 	})
 }
 
-func TestNoMirrorBecomesCompactedAndTiered(t *testing.T) {
+func TestOnlyTheOperatorTiersACompactedMirrorThatExists(t *testing.T) {
 	w := newTableWorld(t)
 	both := testLink("both", func(l *mirror.Link) { l.Configs = following("", 1, pairsOf(table)...).Configs })
-	w.wantRefusal(mirror.Change{Action: mirror.CreateLink, Link: both}, errcode.InvalidConfig, "A mirror cannot be both")
-	for topic, first := range map[string]string{"t": compactedTopic, "tiered": tieredTopic + "cleanup.policy=delete "} {
-		w.mustMirror(following(topic, 1, pairsOf(first)...), following(topic, 1, pairsOf(table+"segment.ms=9")...))
-		w.wantConfigs(topic, first+"segment.ms=9")
-		w.answers(changing(topicResource, topic, table), "until its mirror or its restore has ended")
-	}
-	w.mustMirror(following("new", 1, pairsOf(table)...))
-	w.wantConfigs("new", compactedTopic)
-
-	w.mustMirror(onTopic(mirror.FailOver))
-	w.answers(changing(topicResource, "t", tieredTopic), "until its mirror or its restore has ended")
-	w.mustMirror(finished())
+	w.wantRefusal(mirror.Change{Action: mirror.CreateLink, Link: both}, errcode.InvalidConfig, "both compacted and tiered")
+	w.mustMirror(following("t", 1, pairsOf(compactedTopic)...))
+	w.mustMirror(following("t", 1, pairsOf(table+"segment.ms=9")...))
+	w.wantConfigs("t", compactedTopic+"segment.ms=9")
 	w.answers(changing(topicResource, "t", tieredTopic), "")
+	w.wantConfigs("t", table+"segment.ms=9")
+}
+
+func TestAMirrorIsATableFromItsStartOrWithItsSource(t *testing.T) {
+	for name, first := range map[string]string{"new": table, "tiered so far": tieredTopic + "cleanup.policy=delete "} {
+		t.Run(name, func(t *testing.T) {
+			w := newTableWorld(t)
+			w.mustMirror(following("t", 1, pairsOf(first)...))
+			w.mustMirror(following("t", 1, pairsOf(table)...))
+			w.apply(w.m.BeginTerm(2)) // It would take back a policy that nobody has chosen.
+			w.wantConfigs("t", table)
+		})
+	}
+}
+
+func TestATableIsMirroredOnTheDisksOfAClusterWithoutAStore(t *testing.T) {
+	w := linked(t, nil)
+	w.mustMirror(following("t", 1, pairsOf(table)...))
+	w.wantConfigs("t", compactedTopic)
+}
+
+func TestATableIsMirroredOnTheDisksDuringAnUpgrade(t *testing.T) {
+	w := newTableWorld(t)
+	w.up(2)
+	w.wantRefusal(following("t", 1, pairsOf(table)...), errcode.RequestTimedOut, "has not declared its release")
+	w.declareSetup(2, &report.Setup{Version: "1.1.0"})
+	w.mustMirror(following("t", 1, pairsOf(table)...))
+	w.wantConfigs("t", compactedTopic)
+	w.answers(changing(topicResource, "t", tieredTopic), "upgrade it first")
+}
+
+func TestAResyncKeepsATableTiered(t *testing.T) {
+	w := newTableWorld(t)
+	w.mustMirror(following("t", 1, pairsOf(compactedTopic)...))
+	w.answers(changing(topicResource, "t", tieredTopic+"local.retention.ms=5"), "")
+	recreate := onTopic(mirror.Resync)
+	recreate.Recreate = true
+	recreate.TopicID = w.m.image.TopicByName("t").ID.String()
+	w.mustMirror(recreate)
+	w.mustMirror(following("t", 1, pairsOf(compactedTopic)...))
+	w.wantConfigs("t", table+"local.retention.ms=5")
+}
+
+func TestACopyWithOtherKeysRefusesReadersUntilItIsAccepted(t *testing.T) {
+	w := newTableWorld(t)
+	w.mustMirror(following("t", 1, pairsOf(table)...))
+	expect := func(when string, want bool) {
+		t.Helper()
+		if got := w.mirrorState("t").RefusesReaders(0); got != want {
+			t.Fatalf("%s: it refuses readers: %t, want %t", when, got, want)
+		}
+	}
+	w.mustMirror(onTopic(mirror.Review, mirror.PartitionChange{Partition: mirror.Partition{Unproven: true}}))
+	expect("while it is unproven", false)
+	w.mustMirror(onTopic(mirror.StopPartitions, mirror.PartitionChange{Partition: mirror.Partition{Stop: &mirror.Stop{Reason: mirror.Compacted}}}))
+	expect("once the keys differ", true)
+	w.mustMirror(onTopic(mirror.FailOver))
+	w.mustMirror(finished())
+	expect("after a failover", true)
+	w.mustMirror(onTopic(mirror.Accept))
+	expect("once it is accepted", false)
 }
 
 func TestAReversedTableStaysOneAndIsNotCopiedAgain(t *testing.T) {

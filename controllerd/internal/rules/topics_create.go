@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/batchlimit"
 	"chancery.example/chancery.git/controllerd/internal/mirrors"
 	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
+	"chancery.example/chancery.git/services/cluster/clustersettings"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -179,7 +180,7 @@ func (m *Manager) createTopic(from request, t *kmsg.CreateTopicsRequestTopic, de
 		})
 	}
 	records = append(records, m.clearELR(records)...)
-	records = append(records, m.noteRemoteCompaction(configs)...)
+	records = append(records, clustersettings.NoteRemoteCompaction(m.image, configs)...)
 	for i, p := range partitions {
 		records = append(records, p.Record(id, int32(i)))
 	}

@@ -43,6 +43,8 @@ func (f *fetching) routePartition(img metadata.Reader, i int) {
 		f.skipUnknown(i, errcode.UnknownTopicOrPartition)
 	case f.r.IsWithheld(f.image, topic.ID):
 		f.skipUnknown(i, errcode.OffsetNotAvailable)
+	case f.image.Mirrors().Topic(topic.ID).RefusesReaders(read.Partition):
+		f.refuse(i, errcode.PolicyViolation)
 	default:
 		at.topic = topic
 		read.KnownAs = topic.Name

@@ -54,7 +54,8 @@ func checkUnanswered(f *facts, c *findings) {
 
 func checkDisks(f *facts, c *findings) {
 	finding := Finding{
-		Next:     "Grow the volume, lower retention.ms of its largest topics, delete topics, or move replicas away.",
+		Next: "Grow the volume, delete topics, move replicas away, or lower retention.ms of its largest topics. " +
+			"A compacted topic ignores that: tier it, or lower its local.retention.ms if it is tiered.",
 		Commands: []string{"chancery nodes log-dirs"},
 	}
 	for _, d := range f.fullDisks {

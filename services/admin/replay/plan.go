@@ -212,7 +212,7 @@ func (p *Plan) planCreation(ctx context.Context, source []kafkaadmin.Partition, 
 	// These decide which records a topic takes and keeps.
 	configs, err := configsOf(ctx, kafkaadmin.New(p.request.Source), p.request.Query.Topic,
 		"cleanup.policy", "retention.ms", "retention.bytes", "max.message.bytes", "delete.retention.ms", "min.compaction.lag.ms",
-		mirror.MinISRConfig)
+		"max.compaction.lag.ms", mirror.MinISRConfig)
 	if err != nil {
 		return err
 	}

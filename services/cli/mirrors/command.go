@@ -17,5 +17,5 @@ func LinksCommand(e session.Env) *cobra.Command {
 func Command(e session.Env) *cobra.Command {
 	return e.Noun("mirrors", "Watch, repair and promote the topics that are replicated from another cluster",
 		mirrorsList, mirrorsVerify, mirrorsPause, mirrorsResume, mirrorsResync, mirrorsPromote, mirrorsFailover, mirrorsReverse,
-		mirrorsRecover, mirrorsTry, mirrorsDiscard)
+		mirrorsAccept, mirrorsRecover, mirrorsTry, mirrorsDiscard)
 }

@@ -121,11 +121,11 @@ func tieringCheckCommand(env session.Env) *cobra.Command {
 	var dryRun bool
 	var o tieringclient.CheckOptions
 	c := askingInstances(env, &cobra.Command{
-		Use: "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--forget-damaged] [--forget-orphans] " +
+		Use: "fsck [--admin HOST:PORT,...] [--repair] [--accept-older] [--forget-missing] [--forget-damaged] [--forget-orphans] " +
 			"[--older-than 24h] [--verify] [--topic TOPIC ...] [--former-prefix PREFIX ...] [--json]",
 		Short: "Compare the object store with the metadata, and repair differences",
 		Long: "Compare the object store with the metadata. Each tiering instance answers for the partitions that it manages, so it asks all of them.\n" +
-			"Without --repair or --forget-* nothing is changed.\n" + findingInstances + "\n\n" +
+			"Without --repair, --accept-older or --forget-* nothing is changed.\n" + findingInstances + "\n\n" +
 			"What it finds:\n" +
 			"  orphan      an object that the metadata does not know; --repair adopts it if its partition lacks its offsets,\n" +
 			"              deletes it if its records are deleted or in other segments, and otherwise keeps it\n" +
@@ -144,17 +144,20 @@ func tieringCheckCommand(env session.Env) *cobra.Command {
 			"The relay's objects are only counted: nothing refers to them, and tiering instances delete them after relay.retention.ms.\n" +
 			"Orphans below an earlier rsm.config.prefix are only looked for with --former-prefix.\n\n" +
 			"Exit code: 0 when nothing is left to be repaired, 3 when there are differences, 1 when not everything could be compared or done, 2 for a wrong command line.",
-	}, func() bool { return !dryRun && (o.Repair || o.ForgetMissing || o.ForgetDamaged || o.ForgetOrphans) }, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+	}, func() bool { return !dryRun && o.Changes() }, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
 		if dryRun {
 			o.Repair = false
 			o.ForgetMissing = false
 			o.ForgetDamaged = false
 			o.ForgetOrphans = false
+			o.AcceptOlder = false
 		}
 		return tieringadmin.Check(ctx, out, of, o)
 	})
 	c.Flags().BoolVar(&o.Repair, "repair", false,
 		"adopt or delete orphans, abort unfinished uploads, and restore missing and damaged segments from replicas")
+	c.Flags().BoolVar(&o.AcceptOlder, "accept-older", false,
+		"serve a compacted topic's lost segments from older objects: keys that were deleted since may return, and later changes are lost")
 	c.Flags().BoolVar(&o.ForgetMissing, "forget-missing", false, "discard missing segments that no replica has: consumers skip their offsets")
 	c.Flags().BoolVar(&o.ForgetDamaged, "forget-damaged", false, "discard and delete damaged segments that no replica has: consumers skip their offsets")
 	c.Flags().BoolVar(&o.ForgetOrphans, "forget-orphans", false, "delete the orphans that --repair keeps, which may hold the only copy")

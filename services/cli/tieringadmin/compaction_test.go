@@ -33,3 +33,25 @@ func TestStatusShowsCompactionOnlyWhereThereIsAny(t *testing.T) {
 		}
 	}
 }
+
+func TestATableIsErasedAsFarAsItsSlowestPartition(t *testing.T) {
+	partition := func(number int32, e report.Erasure) tieringclient.PartitionStatus {
+		return tieringclient.PartitionStatus{Topic: "t", Partition: number, Compaction: report.RemoteCompaction{Enabled: true, Erasure: e}}
+	}
+	first := partition(0, report.Erasure{BeforeMs: 9000, Partitions: 2})
+	for want, others := range map[string][]tieringclient.PartitionStatus{
+		"t 1970-01-01T00:00:05Z delete.retention.ms (partition 1)": {
+			partition(1, report.Erasure{BeforeMs: 5999, WaitsFor: report.WaitsForHorizon, Partitions: 2}),
+		},
+		"t unknown local retention":                   {partition(1, report.Erasure{WaitsFor: report.WaitsForLocalRetention, Partitions: 2})},
+		"t unknown all partitions":                    nil,
+		"by instances of this release":                {partition(1, report.Erasure{})},
+		"undone deletions from before 1970-01-01T00:": {partition(1, report.Erasure{BeforeMs: 9000, ReturnedMs: 1000, Partitions: 2})},
+	} {
+		var out strings.Builder
+		printErasure(&out, append(others, first))
+		if got := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %q", got, want)
+		}
+	}
+}

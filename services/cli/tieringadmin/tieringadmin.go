@@ -134,6 +134,7 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 	}
 	printChecks(out, all)
 	printCompaction(out, all)
+	printErasure(out, all)
 }
 
 func statusRow(p tieringclient.PartitionStatus) []any {
@@ -169,13 +170,16 @@ func checkQuery(o tieringclient.CheckOptions) (method string, q url.Values) {
 	q = url.Values{"older-than": {o.OlderThan.String()}, "former-prefix": o.FormerPrefixes, "verify": {strconv.FormatBool(o.Verify)}}
 	q["topic"] = o.Topics
 	q.Set("id", o.ID)
-	if !o.Repair && !o.ForgetMissing && !o.ForgetDamaged && !o.ForgetOrphans {
+	if !o.Changes() {
 		return http.MethodGet, q
 	}
 	q.Set("repair", strconv.FormatBool(o.Repair))
 	q.Set("forget-missing", strconv.FormatBool(o.ForgetMissing))
 	q.Set("forget-damaged", strconv.FormatBool(o.ForgetDamaged))
 	q.Set("forget-orphans", strconv.FormatBool(o.ForgetOrphans))
+	if o.AcceptOlder {
+		q.Set("accept-older", "true")
+	}
 	return http.MethodPost, q
 }
 

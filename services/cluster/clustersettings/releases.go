@@ -37,6 +37,10 @@ const (
 	GivenUpDirs
 	// FirstStoreAnswer is to say on /readyz that the object store has not answered yet.
 	FirstStoreAnswer
+	// DroppedGenerations is to restore a table from a recovery point whose own objects compaction has deleted.
+	DroppedGenerations
+	// TieredTableMirrors is to mirror a compacted topic into the object store.
+	TieredTableMirrors
 )
 
 // need says who must have a feature, and its first release.
@@ -56,6 +60,8 @@ func (f Feature) need() need {
 		BackupConfirmation: {release{1, 2}, configdef.Storaged | configdef.Tiering, "wait for the confirmation of a restored backup"},
 		GivenUpDirs:        {release{1, 2}, configdef.Controllerd | configdef.Gateway, "keep lost directories out"},
 		FirstStoreAnswer:   {release{1, 2}, configdef.Tiering, "report that the store has yet to answer"},
+		DroppedGenerations: {release{1, 2}, configdef.AllServices, "restore a table from an older generation"},
+		TieredTableMirrors: {release{1, 2}, configdef.AllServices, "tier the mirror of a compacted topic"},
 	}[f]
 }
 

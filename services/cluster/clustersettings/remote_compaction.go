@@ -2,6 +2,7 @@ package clustersettings
 
 import (
 	"chancery.example/chancery.git/services/cluster/metadata"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
@@ -15,4 +16,12 @@ func HasChosenRemoteCompaction(image metadata.Reader) bool {
 // RemoteCompactionChosen returns the record that notes it.
 func RemoteCompactionChosen() metarecord.Record {
 	return record(storeResource, remoteCompactionKey, new("true"))
+}
+
+// NoteRemoteCompaction returns the record that must accompany the cluster's first topic whose stored configs make it compacted and tiered.
+func NoteRemoteCompaction(image metadata.Reader, stored map[string]string) []metarecord.Record {
+	if !configdef.AsksForRemoteCompaction(stored) || HasChosenRemoteCompaction(image) {
+		return nil
+	}
+	return []metarecord.Record{RemoteCompactionChosen()}
 }

@@ -85,7 +85,6 @@ func (l *life) resyncCompactedArchives() (resynced bool) {
 		s.mustRun("mirrors", "resync", name, "--discard", "--execute")
 		l.excuses.add(excuseTombstoneResync)
 		t.forgetHistory(l.primary)
-		t.tieredAt[s.name] = false // A new mirror of a compacted topic is never tiered.
 		resynced = true
 	}
 	return resynced

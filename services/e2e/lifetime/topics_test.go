@@ -214,7 +214,7 @@ func (l *life) changePolicy(t *topic, change func(*policy)) {
 	l.must("change the configs of "+t.name, l.configure(t, configs))
 }
 
-// switchCompaction leaves the tiered topics of a mirrored life alone, because a tiered mirror does not follow its source in that.
+// switchCompaction leaves the tiered topics of a mirrored life alone, because the model does not know when their mirrors are compacted.
 func (l *life) switchCompaction(t *topic, _ int) {
 	if !l.skips(len(t.tieredAt) > 0 && (l.has(mirrored) || !l.mayCompactRemotely(t))) {
 		l.changePolicy(t, func(p *policy) { p.compact = !p.compact })

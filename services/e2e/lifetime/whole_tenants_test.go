@@ -44,10 +44,18 @@ func (l *life) linkTenants(flags []string) {
 	s.awaitLogins()
 }
 
-// noteTiering tells the model that both sites tier the same topics, other than the compacted ones.
+// noteTiering tells the model that both sites tier the same topics. A compacted mirror that was on the disks stays there, so only a topic
+// that was created as a table must be one in both.
 func (l *life) noteTiering() {
 	for _, t := range l.allTopics() {
-		if !t.rewritten && (t.tieredAt[l.primary.name] || t.tieredAt[l.standby.name]) {
+		switch {
+		case !t.tieredAt[l.primary.name] && !t.tieredAt[l.standby.name]:
+		case t.rewritten:
+			t.tieredAt[l.standby.name] = l.standby.configs(t)["remote.storage.enable"] == "true"
+			if t.has(compacted) && t.has(tiered) && t.createdAt == l.primary && !t.tieredAt[l.standby.name] {
+				l.fail(ruleStuck, "the mirror of the table %s is on the disks, want it tiered", t.name)
+			}
+		default:
 			t.tieredAt[l.primary.name] = true
 			t.tieredAt[l.standby.name] = true
 		}

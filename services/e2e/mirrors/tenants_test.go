@@ -351,10 +351,9 @@ func TestALinkNeedsTLSToCopyTenants(t *testing.T) {
 	west.refuses(fmt.Sprintf("chancery links create east --source %s --credentials east --tenants '.*'", east.secure), "needs TLS")
 }
 
-func TestATableIsMirroredOnDisks(t *testing.T) {
+func TestATableIsTieredWhereTheStandbyHasAStore(t *testing.T) {
 	slots.Parallel(t)
-	source := withTiering(t)
-	east, west := startPlatforms(t, source, map[string]string{"remote.log.storage.system.enable": "true", "balancer.interval.ms": "100"})
+	east, west := startPlatforms(t, withTiering(t), withTiering(t))
 	east.addTenant("acme")
 	east.Run("topics create @acme/table -p 1 cleanup.policy=compact remote.storage.enable=true local.retention.ms=1")
 	east.Run("produce @acme/table -k a b")
@@ -362,20 +361,17 @@ func TestATableIsMirroredOnDisks(t *testing.T) {
 	east.AwaitTiered(table)
 	north := startPlatform(t, "north", east.ca, map[string]string{"remote.log.storage.system.enable": "false", "balancer.interval.ms": "100"})
 	north.saveCredentials("east", "link", linkPassword)
-	for _, standby := range []*platform{west, north} {
+	for standby, want := range map[*platform]string{west: "compact true", north: "compact false"} {
 		standby.linkTo(east, "--tenants '.*'")
-		standby.awaitOutput("mirrors list -o json", "table_bytes", true)
+		standby.awaitOutput("mirrors list", "table", true)
 		standby.catchUp(east)
-		standby.awaitOutput("links describe east", "stays on the disks", true)
-		got := []string{standby.TopicConfig(table, "cleanup.policy"), standby.TopicConfig(table, "remote.storage.enable"), standby.TopicConfig(table, "local.retention.ms")}
-		if strings.Join(got, " ") != "compact false -2" {
-			t.Errorf("got %q, want a compacted topic without the source's tiering", got)
+		if got := standby.TopicConfig(table, "cleanup.policy") + " " + standby.TopicConfig(table, "remote.storage.enable"); got != want {
+			t.Errorf("got the policy and the tiering %q, want %q", got, want)
 		}
 	}
-	const tier = "configs set topic @acme/table remote.storage.enable=true"
-	west.refuses("chancery "+tier, "until its mirror")
-	west.Run("mirrors failover --link east --tenant acme --execute")
-	west.Run(tier)
+	west.AwaitTiered(table)
+	north.awaitOutput("mirrors list -o json", "table_bytes", true)
+	north.awaitOutput("links describe east", "stays on the disks", true)
 }
 
 func TestTheLinkTiersWhatTheSourceTiers(t *testing.T) {

@@ -58,6 +58,8 @@ const (
 	// others alone. With Recreate it deletes the topic instead, and the link then mirrors it again. To drop records it also needs
 	// Delete on the topic, which must not be protected.
 	Resync Action = "resync"
+	// Accept lets consumers read the partitions whose keys differ from their source's, as they are.
+	Accept Action = "accept"
 	// Fence makes an ordinary topic Fenced, and Unfence takes that back. Fence also needs Read on the topic, or a link's rights.
 	Fence   Action = "fence"
 	Unfence Action = "unfence"

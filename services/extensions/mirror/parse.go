@@ -29,7 +29,7 @@ func (a Action) Scope() Scope {
 	switch a {
 	case CreateLink, AlterLink, DeleteLink, Rebind, Reverse, Try, Discard:
 		return OfLink
-	case Pause, Resume, Promote, FailOver, Resync, Fence, Unfence, RestoreTopic:
+	case Pause, Resume, Promote, FailOver, Resync, Accept, Fence, Unfence, RestoreTopic:
 		return OfTopic
 	case Identify, Follow, RaiseEpochs, StopPartitions, Review, ConfirmCut, Seal, Finish, Recover, Remember, FollowTenant, ConfirmFence,
 		FollowDeletion, AdvanceTrial:

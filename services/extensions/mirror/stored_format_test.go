@@ -12,6 +12,7 @@ func TestStoredFormats(t *testing.T) {
 	golden.JSON[Tenant]().Check(t, "tenant")
 	golden.JSON[SourceTenant]().Check(t, "source-tenant")
 	golden.JSON[Partition]().Check(t, "partition")
+	golden.JSON[Partition]().Check(t, "partition-differs")
 	golden.JSON[Outcome]().Check(t, "outcome")
 }
 

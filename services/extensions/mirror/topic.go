@@ -150,6 +150,11 @@ func (t *Topic) Copies(partition int32) bool {
 	return t.IsMirror() && t.State != Paused && t.Partitions[partition].Stop == nil && t.Partitions[partition].CutOffset == nil
 }
 
+// RefusesReaders reports whether consumers of a partition get POLICY_VIOLATION.
+func (t *Topic) RefusesReaders(partition int32) bool {
+	return t != nil && t.Partitions[partition].Differs
+}
+
 // RefusesClients reports whether clients' writes get POLICY_VIOLATION.
 func (t *Topic) RefusesClients() bool { return t != nil && (t.State == Mirroring || t.State == Paused) }
 
@@ -177,6 +182,9 @@ type Partition struct {
 	// Unproven says that compaction may have left the log with other keys or values than its source. It cannot be promoted until an
 	// instance has compared them. After a failover the mark stays.
 	Unproven bool `json:"unproven,omitempty"`
+	// Differs says that the comparison has found other keys, and that the log has stayed as it was. Consumers get an error, also after a
+	// failover, until the topic is copied again or the operator accepts it.
+	Differs bool `json:"differs,omitempty"`
 	// SealEpoch is the first leader epoch after the mirror. Every mirrored batch has a lower one.
 	SealEpoch int32 `json:"seal_epoch,omitempty"`
 	// SourceEndOffset is the last end of the source's log that was known at a failover.

@@ -21,6 +21,21 @@ type RemoteCompaction struct {
 	KeylessRecords int64 `json:"keyless_records,omitempty"`
 	// KeptVersions is the refusal because of which a versioned bucket still has values that compaction has erased.
 	KeptVersions string `json:"kept_versions,omitempty"`
+	// Erasure is zero if the instance is of release 1.1.
+	Erasure Erasure `json:"erasure,omitzero"`
+}
+
+// Erasure is how far a partition's deleted keys are known to be gone.
+type Erasure struct {
+	// BeforeMs is a time such that each key which was deleted earlier has left the storage nodes' disks, the bucket and the recovery
+	// points, with its values and its tombstone; 0 if no such time is known.
+	BeforeMs int64 `json:"before_ms,omitempty"`
+	// WaitsFor is what holds later deletions back; empty if nothing has been written since.
+	WaitsFor CompactionWait `json:"waits_for,omitempty"`
+	// ReturnedMs is when a restore or a loss may last have undone deletions, which BeforeMs does not cover; 0 for never.
+	ReturnedMs int64 `json:"returned_ms,omitempty"`
+	// Partitions is how many the topic has. A time for the whole table needs them all.
+	Partitions int `json:"partitions"`
 }
 
 // CompactionWait completes "compaction waits for". The set is fixed, so that diagnose can advise on each.
@@ -44,6 +59,14 @@ const (
 	WaitsForRestore        CompactionWait = "the end of a restore"
 	WaitsForClock          CompactionWait = "the clocks to agree"
 	WaitsForRetry          CompactionWait = "another attempt after a failure"
+)
+
+// What only Erasure waits for.
+const (
+	WaitsForLeftBehind CompactionWait = "the deletion of records that an unclean election has left behind"
+	WaitsForCopies     CompactionWait = "file.delete.delay.ms or relay.retention.ms"
+	WaitsForPoints     CompactionWait = "recovery points to expire"
+	WaitsForVersions   CompactionWait = "the deletion of former versions in the bucket"
 )
 
 // IsStuck reports whether the wait is for a fault to end, which time alone may not bring about.

@@ -219,6 +219,8 @@ func (c *Copy) LagRecords() int64 {
 // Problem says why the partition does not advance or is not complete; empty if neither is so.
 func (c *Copy) Problem() string {
 	switch {
+	case c.Differs && c.Stop == nil:
+		return "its keys differ from those that the source had, so consumers get an error; 'chancery mirrors accept' serves it as it is"
 	case c.Stop != nil:
 		return string(c.Stop.Reason) + ": " + c.Stop.Detail
 	case c.Error != "":

@@ -17,8 +17,8 @@ import (
 // to make a topic both compacted and tiered: only CheckChosenTopic allows that.
 func (n *Node) CheckTopic(configs, existing map[string]string) error {
 	if AsksForRemoteCompaction(configs) && !AsksForRemoteCompaction(existing) {
-		return errcode.InvalidConfig.Errorf("A mirror cannot be both compacted and tiered. Leave out compact or remote.storage.enable=true, " +
-			"and set it on the topic once its mirror has ended.")
+		return errcode.InvalidConfig.Errorf("These configs cannot make a topic both compacted and tiered. Leave out compact or " +
+			"remote.storage.enable=true, and set it on the topic itself.")
 	}
 	return n.checkTopic(configs, existing)
 }
@@ -79,6 +79,12 @@ func (t *Topic) remoteLimits() []remoteLimits {
 // checkRemote checks a topic with tiered storage.
 func (t *Topic) checkRemote() error {
 	limits := t.remoteLimits()
+	for i, l := range limits {
+		if t.keepsWholeTable() {
+			limits[i].local = orWhole(l.local, l.whole)
+			limits[i].whole = -1
+		}
+	}
 	if err := checkLimits(limits); err != nil {
 		return err
 	}

@@ -30,6 +30,10 @@ func WithoutCompact(policy string) string {
 	return strings.Join(slices.DeleteFunc(SplitList(policy), func(entry string) bool { return entry == "compact" }), ",")
 }
 
+// keepsWholeTable reports whether the topic is compacted in the store, and nothing expires there. Its retention.ms and retention.bytes are
+// then only the defaults of its local retention, and do not limit that.
+func (t *Topic) keepsWholeTable() bool { return t.CompactsRemotely() && !t.CleanupDelete }
+
 // HasFiniteLocalRetention reports whether the records of a tiered log ever leave the disks, which their compaction waits for.
 func (t *Topic) HasFiniteLocalRetention() bool {
 	isFinite := func(limit int64) bool { return limit >= 0 && limit < math.MaxInt64 }

@@ -149,6 +149,9 @@ func (t *Topic) CompactsRemotely() bool { return t.CleanupCompact && t.RemoteSto
 
 // LocalRetention is how long, and how much of, a tiered log stays on the storage nodes; -1 for no limit.
 func (t *Topic) LocalRetention() (ms, bytes int64) {
+	if t.keepsWholeTable() {
+		return orWhole(t.LocalRetentionMs, t.RetentionMs), orWhole(t.LocalRetentionBytes, t.RetentionBytes)
+	}
 	return localRetention(t.LocalRetentionMs, t.RetentionMs), localRetention(t.LocalRetentionBytes, t.RetentionBytes)
 }
 

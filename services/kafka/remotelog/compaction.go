@@ -38,6 +38,39 @@ type CompactionState struct {
 	KeylessRecords int64
 	// KeptVersions is the store's refusal to delete the versions of replaced objects, for as long as it may have any.
 	KeptVersions string
+	// Generation and Erasure are zero in what release 1.1 writes.
+	Generation Generation
+	Erasure    Erasure
+}
+
+// Generation describes the objects from which recovery points read a table.
+type Generation struct {
+	// SinceMs is when the generation before it has ended.
+	SinceMs int64
+	// RestoreEpoch is that of the cluster in which it has begun.
+	RestoreEpoch int32
+}
+
+// Erasure is how far deleted keys are known to have left the disks, the store and the recovery points.
+type Erasure struct {
+	// Proven is the last step that has got through. Only its Offset and Ms are set.
+	Proven ErasureStep
+	// Steps are on their way, the oldest first. The unused ones are zero, and come last.
+	Steps [ErasureSteps]ErasureStep
+	// FreeOffset is the offset below which no disk has a record, and no living segment a tombstone or a replaced value.
+	FreeOffset int64
+	// ReturnedMs is when a restore or a loss may last have undone deletions; 0 for never.
+	ReturnedMs int64
+}
+
+// ErasureSteps is how many steps can be on their way.
+const ErasureSteps = 8
+
+// ErasureStep follows the records below Offset, which include all that were written before Ms.
+type ErasureStep struct {
+	Offset, Ms int64
+	// RemoteMs is a time at which they had left the disks, and CompactedMs one at which they were below FreeOffset; 0 until then.
+	RemoteMs, CompactedMs int64
 }
 
 // Tombstones sums up those that have a delete horizon. It is zero without any.
@@ -80,5 +113,29 @@ func (s *CompactionState) walk(c *fieldcodec.Codec) {
 	}
 	c.Int32(&s.Reliance.Epoch)
 	c.Bool(&s.HorizonsHold)
-	c.Tags(fieldcodec.Tagged{Tag: 0, Present: s.KeptVersions != "", Walk: func(c *fieldcodec.Codec) { c.String(&s.KeptVersions) }})
+	c.Tags(
+		fieldcodec.Tagged{Tag: 0, Present: s.KeptVersions != "", Walk: func(c *fieldcodec.Codec) { c.String(&s.KeptVersions) }},
+		fieldcodec.Tagged{Tag: 1, Present: s.Generation != Generation{}, Walk: s.Generation.walk},
+		fieldcodec.Tagged{Tag: 2, Present: s.Erasure != Erasure{}, Walk: s.Erasure.walk},
+	)
+}
+
+func (g *Generation) walk(c *fieldcodec.Codec) {
+	c.Int64(&g.SinceMs)
+	c.Int32(&g.RestoreEpoch)
+}
+
+func (e *Erasure) walk(c *fieldcodec.Codec) {
+	c.Int64(&e.FreeOffset)
+	c.Int64(&e.ReturnedMs)
+	e.Proven.walk(c)
+	for i := range e.Steps {
+		e.Steps[i].walk(c)
+	}
+}
+
+func (s *ErasureStep) walk(c *fieldcodec.Codec) {
+	for _, v := range [...]*int64{&s.Offset, &s.Ms, &s.RemoteMs, &s.CompactedMs} {
+		c.Int64(v)
+	}
 }

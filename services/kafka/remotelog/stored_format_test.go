@@ -12,7 +12,7 @@ import (
 func TestStoredFormats(t *testing.T) {
 	for name, r := range map[string]Record{
 		"segment": new(Segment), "update": new(SegmentUpdate), "partition": new(PartitionDelete), "suspects": new(Suspects), "left-behind": new(LeftBehind),
-		"compaction": new(Compaction), "compaction-kept-versions": new(Compaction),
+		"compaction": new(Compaction), "compaction-kept-versions": new(Compaction), "compaction-erasure": new(Compaction),
 	} {
 		golden.Format[Record]{
 			Sample: func(fill func(any)) Record {

@@ -47,6 +47,8 @@ type CheckOptions struct {
 	OlderThan time.Duration
 	// ForgetMissing and ForgetDamaged give up such segments if no replica has their records.
 	ForgetMissing, ForgetDamaged bool
+	// AcceptOlder lets a compacted partition take older objects in place of lost segments, although deleted keys may come back.
+	AcceptOlder bool
 	// ForgetOrphans deletes the orphans that Repair keeps, if they are older than OlderThan.
 	ForgetOrphans bool
 	// FormerPrefixes are previous values of rsm.config.prefix. Objects under them are compared too.
@@ -57,6 +59,11 @@ type CheckOptions struct {
 	Topics []string
 	// ID is the name under which ProgressPath knows the check.
 	ID string
+}
+
+// Changes reports whether a check with the options may change anything.
+func (o *CheckOptions) Changes() bool {
+	return o.Repair || o.ForgetMissing || o.ForgetDamaged || o.ForgetOrphans || o.AcceptOlder
 }
 
 // CheckProgress is how far a check with Verify is. Segments is 0 until the store has been listed.

@@ -45,7 +45,7 @@ func mutants() []mutant {
 		{
 			name:  "retention-ignores-doubt",
 			file:  keeper + "/expire.go",
-			old:   "p.Env.TimeInDoubt()",
+			old:   "p.isTimeInDoubt()",
 			new:   "false",
 			tests: []selection{{"tiering", "InDoubt"}},
 		},

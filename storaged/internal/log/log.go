@@ -93,6 +93,8 @@ type Options struct {
 	// Unconfirmed, if set, makes local retention leave its segments to DeleteConfirmed. The writer calls it after each check of a tiered
 	// log's retention, with the end of the segments that are due, or 0.
 	Unconfirmed func(end int64)
+	// LocallyCleaned, if set, returns the offset below which tiering lets the records leave the disk only together; 0 if it has not said so.
+	LocallyCleaned func() int64
 	// Rolled, if set, is called by the writer after it rolls a new segment, so that another goroutine can flush the previous
 	// one.
 	Rolled func()
@@ -253,7 +255,7 @@ func newLog(o *Options) *Log {
 		rolled:        o.Rolled,
 		shortOfSpace:  o.ShortOfSpace,
 		suspected:     o.Suspected,
-		confirmation:  confirmation{ask: o.Unconfirmed},
+		confirmation:  confirmation{ask: o.Unconfirmed, locallyCleaned: o.LocallyCleaned},
 		checkReads:    o.CheckReads,
 		minSegmentAge: o.MinSegmentAge,
 		segmentLimit:  o.MaxSegmentBytes,

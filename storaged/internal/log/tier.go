@@ -122,11 +122,22 @@ func (l *Log) deletable(end int64) bool {
 type confirmation struct {
 	// ask is Options.Unconfirmed.
 	ask func(end int64)
+	// locallyCleaned is Options.LocallyCleaned.
+	locallyCleaned func() int64
 	// The store has the records below end. Those below dueEnd stay only because it has not confirmed them.
 	end, dueEnd int64
 }
 
 func (l *Log) needsConfirmation() bool { return l.copied() && l.confirmation.ask != nil }
+
+// tableEnd returns the offset below which a tiered log has what was compacted on the disks, as far as that is known. Those segments leave
+// only together, so a size limit that they exceed takes them all. Otherwise a table would stay until as much was written as the limit keeps.
+func (l *Log) tableEnd() int64 {
+	if !l.config.CompactsRemotely() || l.confirmation.locallyCleaned == nil {
+		return 0
+	}
+	return max(l.cleanedTo, l.confirmation.locallyCleaned())
+}
 
 // keepUnconfirmed returns how many of the n oldest segments, which are due, may go now. It notes the others.
 func (l *Log) keepUnconfirmed(n int) int {

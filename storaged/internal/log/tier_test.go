@@ -49,6 +49,13 @@ func TestLocalRetention(t *testing.T) {
 			f.SetRemoteEndOffset(9)
 			f.config.LocalRetentionMs, f.config.LocalRetentionBytes = -1, f.Size()-f.Segments()[0].SizeBytes
 		}, 0, 1},
+		{"a table that exceeds the local size goes whole", func(f *fixture) {
+			f.SetRemoteEndOffset(9)
+			f.config.CleanupCompact = true
+			f.config.LocalRetentionMs = -1
+			f.config.LocalRetentionBytes = f.Size() - 1
+			f.confirmation.locallyCleaned = func() int64 { return 7 }
+		}, 0, 7},
 		{"whole retention", func(f *fixture) {
 			f.SetRemoteEndOffset(9)
 			f.config.LocalRetentionMs = -2

@@ -453,8 +453,9 @@ func (l *Log) deleteBySize(maxBytes int64) error {
 	if excess < 0 {
 		return nil
 	}
+	tableEnd := l.tableEnd()
 	return l.deleteWhile(fmt.Sprintf("the rest has the %d bytes that retention keeps", maxBytes), func(i int) (bool, error) {
-		if excess < l.segments[i].size {
+		if excess < l.segments[i].size && l.segments[i].base >= tableEnd {
 			return false, nil
 		}
 		excess -= l.segments[i].size

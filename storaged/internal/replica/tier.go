@@ -9,7 +9,6 @@ import (
 	"chancery.example/chancery.git/services/cluster/storage"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/storaged/internal/log"
-	"chancery.example/chancery.git/storaged/internal/space"
 )
 
 // This file has a replica's part in tiered storage. It describes and reads segments for their upload, takes tiering's word of what is
@@ -101,10 +100,11 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 	return errcode.None
 }
 
-// roll closes the active segment of a tiered log, and reports whether that was done without a long wait for the disk.
+// roll closes the active segment of a tiered log, and reports whether that was done without a long wait for the disk. A full disk
+// rolls too, because only an upload can free it.
 func (r *Replica) roll(leaderEpoch int32, asLeader bool) bool {
 	return r.try(func() {
-		if !r.usable() || !r.Tiered() || r.View().Check(leaderEpoch, asLeader) != errcode.None || r.SpaceLevel() != space.Normal {
+		if !r.usable() || !r.Tiered() || r.View().Check(leaderEpoch, asLeader) != errcode.None {
 			return
 		}
 		if err := r.Log().Roll(); err != nil {

@@ -67,6 +67,18 @@ func (s *Set) unconfirmedOf(k kafka.TopicIDPartition) func(int64) {
 	}
 }
 
+// locallyCleaned is log.Options.LocallyCleaned for a partition.
+func (s *Set) locallyCleaned(k kafka.TopicIDPartition) int64 {
+	r := s.Lookup(k)
+	c := &s.confirmations
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if u := c.waiting[r]; u != nil {
+		return u.locallyCleaned
+	}
+	return 0
+}
+
 // noteDue takes the end of the segments that a replica's local retention wants to delete, and starts its goroutine if that is needed.
 func (s *Set) noteDue(r *replica.Replica, end int64) {
 	c := &s.confirmations

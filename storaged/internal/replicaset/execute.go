@@ -272,6 +272,7 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 		CheckReads:         configdef.LogReadCheckEnable.Of(s.o.Static),
 		Suspected:          func(baseOffset int64) { s.suspect(k, dir, baseOffset) },
 		Unconfirmed:        s.unconfirmedOf(k),
+		LocallyCleaned:     func() int64 { return s.locallyCleaned(k) },
 		ShortOfSpace:       func() bool { return dir.Volume().Level() > space.Normal },
 		CheckpointsLowered: func() { s.writeBeforeCut(dir, disk) },
 	}

@@ -150,6 +150,9 @@ func (s *Service) Report(p kafka.TopicIDPartition, found report.RemoteCompaction
 	case t.running:
 		found.WaitsFor = report.WaitsForRound
 	}
+	if found.Erasure.WaitsFor == report.WaitsForSlot {
+		found.Erasure.WaitsFor = found.WaitsFor
+	}
 	return found
 }
 
@@ -208,7 +211,7 @@ func (s *Service) attempt(ctx context.Context, t *task, j passes.Job) {
 		t.notBefore = time.Now().Add(backoff.Policy{Base: interval, Max: maxFailurePause * interval}.Delay(t.failures))
 	case wait.For == report.WaitsForOrphan:
 		t.notBefore = time.Now().Add(orphanPause * interval)
-	case err == nil && r.plan != nil: // The round may have stopped short of its goal, because its map of keys was full.
+	case err == nil && r.plan.HasBegun(): // The round may have stopped short of its goal, because its map of keys was full.
 		t.dueSince = time.Now()
 	}
 	lifecycle.Wake(s.kick)
@@ -235,9 +238,9 @@ func (s *Service) newRound(t *task, j passes.Job) *round {
 	node := s.deps.Settings.Node
 	return &round{
 		store: s.deps.Ownership.OwnStore(), now: s.deps.Clock.Now,
-		betweenPasses: func(ctx context.Context, step func(*keeper.Pass, *keeper.Lag) error) error {
+		plan: keeper.NewRound(func(ctx context.Context, step func(*keeper.Pass, *keeper.Lag) error) error {
 			return s.withLeader(ctx, j, step)
-		},
+		}),
 		spend: func(ctx context.Context, bytes int64) error {
 			if err := s.checkStillCompacted(t, j); err != nil {
 				return err

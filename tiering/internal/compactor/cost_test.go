@@ -156,3 +156,64 @@ func TestTenantsTakeTurns(t *testing.T) {
 	other.dueSince = time.Unix(3, 0)
 	expect("the tenant that has had less", other)
 }
+
+func TestARoundThatRemovesNothingMergesOnlySimilarSegments(t *testing.T) {
+	w := newWorld(t)
+	w.config.MaxCompactionLagMs = 1
+	var keys []string
+	for key := range 1000 {
+		keys = append(keys, fmt.Sprint("old", key))
+	}
+	w.segment(keys...)
+	large := w.spans()[0]
+	for key := range 32 {
+		w.segment(fmt.Sprint("new", key))
+		w.compact(1)
+	}
+	if spans := w.spans(); spans[0].ID != large.ID || len(spans) > 5 {
+		t.Errorf("got %d segments, of which the first has the id %s; want at most 5, and %s", len(spans), spans[0].ID, large.ID)
+	}
+}
+
+func TestMergesKeepToRetentionBytes(t *testing.T) {
+	w := newWorld(t)
+	w.config.CleanupDelete = true
+	w.config.RetentionBytes = 2000
+	w.config.SegmentBytes = 1 << 30
+	for key := range 60 {
+		w.segment(fmt.Sprint(key), fmt.Sprint(key))
+		w.compact(0)
+		if got := w.lag.RemoteBytes; got > 2250 {
+			t.Fatalf("the store has %d bytes, want at most an eighth more than %d", got, w.config.RetentionBytes)
+		}
+	}
+}
+
+func TestATenantNearItsLimitGetsItsTableCompacted(t *testing.T) {
+	w := newWorld(t)
+	w.pinnedMs = 0
+	w.config.MinCleanableDirtyRatio = 0.5
+	w.segment("a", "a", "b", "c", "d")
+	w.compact(0)
+	w.segment("a")
+	w.expectWait(w.compact(0), report.WaitsForDirtyRatio)
+	w.isNearLimit = true
+	w.compact(0)
+	w.expect("b@2 c@3 d@4 a@5")
+}
+
+func TestAllReplicasCloseATableThatWasCompactedOnDisks(t *testing.T) {
+	w := locallyCompacted(t)
+	w.write(-1, "d")
+	w.load(nil)
+	w.disks[1].segments = w.disks[1].segments[:3]
+	*w.disks[1].active() = piece{batches: w.log.batches}.within(3, w.log.end)
+	w.must(w.pass())
+	w.write(-1, "e")
+	for i, d := range w.disks {
+		w.retain(d, len(d.segments))
+		if d.start() != 5 {
+			t.Errorf("disk %d begins at offset %d, want 5", i, d.start())
+		}
+	}
+}

@@ -25,6 +25,8 @@ type model struct {
 	keys    int
 	point   *point
 	readers []*reader
+	// cuts are the other recovery points, which are never restored.
+	cuts []cut
 	// lastEpoch is the highest that any history has had.
 	lastEpoch int32
 	discarded map[string]bool
@@ -44,6 +46,7 @@ type reader struct {
 }
 
 // TestModel wants any chain of the store's objects to give the exact table, whatever has happened, and a deleted key to leave.
+// Each kept recovery point must have its objects, and no key that counts as erased may be stored.
 func TestModel(t *testing.T) {
 	for seed := range uint64(*seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -52,9 +55,12 @@ func TestModel(t *testing.T) {
 			if seed%3 == 0 {
 				m.compactLocally()
 			}
-			for range 400 {
+			for step := range 400 {
 				m.any(true)
 				m.checkChains()
+				if step%5 == 0 {
+					m.checkPoints()
+				}
 			}
 			m.checkDeletedKeysLeave()
 		})
@@ -77,6 +83,10 @@ func newModel(t *testing.T, seed uint64) *model {
 	}
 	if m.random.IntN(2) == 0 {
 		m.limits.SpillFactor = spillFactor
+	}
+	if seed%2 == 1 {
+		m.dropsGenerations = true
+		m.keptMs = 30
 	}
 	m.between = func() {
 		fuse := m.fuse
@@ -199,6 +209,7 @@ func (m *model) loseObject() {
 		return
 	}
 	lost := pick(m, spans...)
+	m.cuts = nil
 	present := m.bucket()
 	var foreign []*object
 	for _, o := range m.objects {
@@ -212,7 +223,9 @@ func (m *model) loseObject() {
 	left, err := m.newPass().Restore(m.t.Context(), lost.Entry, nodes)
 	if errors.Is(err, keeper.ErrNoReplica) {
 		left, err = m.newPass().AdoptSubstitutes(m.t.Context(), left)
-		m.must(err)
+		if !errors.Is(err, keeper.ErrOnlyOlder) {
+			m.must(err)
+		}
 	}
 	if len(left) > 0 || m.point != nil {
 		m.putBack(m.objectOf(lost))
@@ -237,6 +250,7 @@ func (m *model) loseShard() {
 		return
 	}
 	m.load(nil)
+	m.cuts = nil
 	for range m.disks { // A pass adopts only what its leader lacks.
 		m.elect(1 - m.leader)
 		m.must(m.pass())
@@ -281,6 +295,8 @@ func (m *model) restore() {
 	m.log.beginEpoch(m.lastEpoch)
 	m.load(p.records)
 	m.readers = nil
+	m.cuts = nil
+	m.restoreEpoch = m.lastEpoch
 	for _, d := range m.disks {
 		rest := piece{batches: m.log.batches, aborted: m.log.aborted}.within(p.remoteEnd, m.log.end)
 		*d = disk{w: m.world, segments: []*piece{&rest}}
@@ -288,6 +304,22 @@ func (m *model) restore() {
 	m.abortAll()
 	m.elect(0)
 	m.must(m.pass())
+	bucket := m.bucket()
+	for _, s := range m.spans() {
+		if !slices.Contains(bucket, m.objectOf(s)) {
+			m.t.Fatalf("the restored cluster lacks the object of offsets %d-%d", s.First, s.Last)
+		}
+	}
+}
+
+// checkPoints takes another recovery point, and checks those that are kept, and the erasure.
+func (m *model) checkPoints() {
+	m.t.Helper()
+	if min(m.disks[0].start(), m.disks[1].start()) >= m.segments().Compaction().LocallyCleanedOffset && m.remoteEnd > 0 {
+		m.cuts = append(m.cuts, m.cut())
+	}
+	m.cuts = m.checkCuts(m.cuts)
+	m.checkErasure()
 }
 
 // checkChains checks the living chain, and a random one of all objects that could be adopted.
@@ -336,6 +368,7 @@ func (m *model) checkDeletedKeysLeave() {
 	m.config.MaxCompactionLagMs = 20
 	m.limits.DedupeBytes = 1 << 20
 	m.abortAll()
+	restsFromMs := m.nowMs
 	for range 30 {
 		m.nowMs += 10
 		m.tier()
@@ -344,6 +377,10 @@ func (m *model) checkDeletedKeysLeave() {
 			m.must(err)
 		}
 		m.checkChains()
+		m.checkPoints()
+	}
+	if e := m.lag.Compaction.Erasure; e.BeforeMs <= restsFromMs || e.WaitsFor != "" {
+		m.t.Fatalf("got the erasure %+v, want it to be complete; the state is %+v", e, m.segments().Compaction())
 	}
 	want := newTable()
 	want.read(m.log.batches, m.log.aborted, m.log.start, m.log.end)

@@ -17,7 +17,7 @@ import (
 
 const (
 	writeBufferBytes = 256 << 10
-	// mergesPerRetention is the number of windows into which expireTogether divides retention.ms.
+	// mergesPerRetention is the number of parts into which merges divide retention.ms and retention.bytes.
 	mergesPerRetention = 8
 )
 
@@ -30,6 +30,8 @@ type output struct {
 	buffer  *bufio.Writer
 	sums    storage.Checksummer
 	indexes segmentindex.Builder
+	// hasChanged is set once the filter has changed or removed a batch, so that the segment must be uploaded anyway.
+	hasChanged bool
 }
 
 // newOutput begins a segment with its first span. isLogStart says that the span is the first of the log. The log start offset may lie inside a
@@ -48,11 +50,43 @@ func newOutput(dir string, config *configdef.Topic, first remotestate.Span, isLo
 	return o, nil
 }
 
+// maxMergeBytes returns the size up to which a topic's segments are merged. Retention deletes only whole segments, so with retention.bytes
+// they must stay small against that limit.
+func maxMergeBytes(config *configdef.Topic, most int64) int64 {
+	if !config.CleanupDelete || config.RetentionBytes < 0 {
+		return most
+	}
+	return min(most, int64(config.SegmentBytes), config.RetentionBytes/mergesPerRetention)
+}
+
 // takes reports whether a span may be merged into the segment.
 func (o *output) takes(next remotestate.Span, maxBytes int64) bool {
-	last := o.Sources[len(o.Sources)-1]
-	fits := o.SizeBytes+int64(next.SizeBytes) <= maxBytes && next.Last-o.StartOffset < math.MaxInt32
-	return fits && next.First == last.Last+1 && o.expireTogether(last, next)
+	return o.SizeBytes+int64(next.SizeBytes) <= maxBytes && o.mayJoin(o.Sources[len(o.Sources)-1], next)
+}
+
+// mayJoin reports whether two spans may follow each other in the segment, whatever their sizes.
+func (o *output) mayJoin(last, next remotestate.Span) bool {
+	return next.Last-o.StartOffset < math.MaxInt32 && next.First == last.Last+1 && o.expireTogether(last, next)
+}
+
+// similarRun returns how many spans, from the segment's first one on, are worth merging even if none of them changes. That is the longest run
+// of which no span has more than two thirds. Each merge then makes a byte's segment half as large again, so it is uploaded only a few
+// times. For example, 100 MiB stay as they are until the segments behind them add up to 50.
+func (o *output) similarRun(spans []remotestate.Span, maxBytes int64) (count int) {
+	count = 1
+	sum := int64(spans[0].SizeBytes)
+	largest := sum
+	for i := 1; i < len(spans) && o.mayJoin(spans[i-1], spans[i]); i++ {
+		sum += int64(spans[i].SizeBytes)
+		largest = max(largest, int64(spans[i].SizeBytes))
+		if sum > maxBytes {
+			break
+		}
+		if 3*largest <= 2*sum {
+			count = i + 1
+		}
+	}
+	return count
 }
 
 // expireTogether reports whether two spans are close enough in age to be merged. A merged segment expires with its newest record, so with

@@ -3,7 +3,9 @@ package compactor
 import (
 	"context"
 	"log/slog"
+	"math"
 	"slices"
+	"sort"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/compaction"
@@ -21,8 +23,8 @@ const spendBytes = 256 << 10
 // belongs to one goroutine.
 type round struct {
 	store objectstore.Manager
-	// betweenPasses runs a step that uses the partition's metadata, while no pass, which copies and expires its segments, is running.
-	betweenPasses func(ctx context.Context, step func(*keeper.Pass, *keeper.Lag) error) error
+	// plan is the round as the partition's metadata sees it.
+	plan *keeper.Round
 	// spend waits until bytes may be read or written. Its error ends the round.
 	spend func(ctx context.Context, bytes int64) error
 	now   func() time.Time
@@ -35,22 +37,20 @@ type round struct {
 	counters   *keeper.Counters
 	logger     *slog.Logger
 
-	plan    *keeper.Round
 	sources *sources
 	pass    compaction.Pass
 	result  remotestate.RoundResult
 }
 
 // run makes a round, or returns why none has begun.
-func (r *round) run(ctx context.Context) (wait keeper.Wait, _ error) {
-	err := r.betweenPasses(ctx, func(p *keeper.Pass, lag *keeper.Lag) (err error) {
-		r.plan, wait, err = p.BeginRound(ctx, lag)
-		return err
-	})
-	if err != nil || r.plan == nil {
+func (r *round) run(ctx context.Context) (keeper.Wait, error) {
+	wait, err := r.plan.Begin(ctx)
+	if err != nil || !r.plan.HasBegun() {
 		return wait, err
 	}
-	r.result = remotestate.RoundResult{BeganMs: r.plan.BeganMs, DeleteRetentionMs: r.plan.Config.DeleteRetentionMs, Limit: r.plan.Limit}
+	r.result = remotestate.RoundResult{
+		BeganMs: r.plan.BeganMs, DeleteRetentionMs: r.plan.Config.DeleteRetentionMs, Limit: r.plan.Limit, FirstTombstone: math.MaxInt64,
+	}
 	if err := r.mapKeys(ctx); err != nil {
 		return wait, err
 	}
@@ -61,7 +61,7 @@ func (r *round) run(ctx context.Context) (wait keeper.Wait, _ error) {
 		}
 	}
 	r.result.KeylessRecords = r.pass.Stats.InvalidMessages
-	err = r.betweenPasses(ctx, func(p *keeper.Pass, lag *keeper.Lag) error { return p.EndRound(ctx, r.plan, r.result, lag) })
+	err = r.plan.End(ctx, r.result)
 	if err == nil {
 		r.counters.Rounds.Add(1)
 		r.log()
@@ -101,6 +101,11 @@ func (r *round) isMapped(at int) bool {
 	return at < len(r.plan.Spans) && r.plan.Spans[at].First < r.result.End
 }
 
+// mappedSpans returns how many of the plan's spans are mapped.
+func (r *round) mappedSpans() int {
+	return sort.Search(len(r.plan.Spans), func(at int) bool { return !r.isMapped(at) })
+}
+
 // replaceFrom is a step of the second phase. It filters the span at index first, and as many following spans as may be merged with it, into
 // one segment that replaces them. It returns the index of the next span to filter.
 func (r *round) replaceFrom(ctx context.Context, first int) (next int, _ error) {
@@ -117,7 +122,10 @@ func (r *round) replaceFrom(ctx context.Context, first int) (next int, _ error) 
 		// Objects that were replaced after the limit's time may still have records of a transaction whose marker has a later horizon.
 		MarkersExpireMs: min(nowMs, r.plan.Limit.Ms),
 	}
-	for next = first; next == first || (r.isMapped(next) && out.takes(r.plan.Spans[next], r.mergeBytes)); next++ {
+	maxBytes := maxMergeBytes(r.plan.Config, r.mergeBytes)
+	// A segment that has lost nothing is uploaded again only for a merge that is worth it.
+	worthUntil := first + out.similarRun(r.plan.Spans[first:r.mappedSpans()], maxBytes)
+	for next = first; next < worthUntil || (out.hasChanged && r.isMapped(next) && out.takes(r.plan.Spans[next], maxBytes)); next++ {
 		if err := r.filter(next, &rules, out); err != nil {
 			return next + 1, r.ignoreIfExpired(ctx, r.plan.Spans[next], err)
 		}
@@ -125,7 +133,7 @@ func (r *round) replaceFrom(ctx context.Context, first int) (next int, _ error) 
 	if err := out.finish(r.sources.indexes); err != nil {
 		return 0, err
 	}
-	err = r.betweenPasses(ctx, func(p *keeper.Pass, lag *keeper.Lag) error { return p.Replace(ctx, r.plan, &out.Replacement, lag) })
+	err = r.plan.Replace(ctx, &out.Replacement)
 	if err == nil && out.Data != nil {
 		r.counters.CompactionWrittenBytes.Add(out.SizeBytes)
 	}
@@ -145,6 +153,7 @@ func (r *round) filter(at int, rules *compaction.Rules, out *output) error {
 			return err
 		}
 		out.PurgedBelow = max(out.PurgedBelow, kept.PurgedBelow)
+		out.hasChanged = out.hasChanged || kept.Changed || kept.Batch == nil
 		if kept.Batch == nil {
 			continue
 		}
@@ -155,6 +164,7 @@ func (r *round) filter(at int, rules *compaction.Rules, out *output) error {
 		}
 		if kept.HasTombstones {
 			noteTombstones(&r.result.Tombstones, kept.Batch)
+			r.result.FirstTombstone = min(r.result.FirstTombstone, recordbatch.Header(kept.Batch).BaseOffset())
 		}
 		if err := out.append(kept.Batch); err != nil {
 			return err
@@ -167,11 +177,7 @@ func (r *round) filter(at int, rules *compaction.Rules, out *output) error {
 // expired too, and the round goes on with the next one. If it began again each time, a round that takes longer than the time between two
 // expiries might never get past its first phase.
 func (r *round) ignoreIfExpired(ctx context.Context, s remotestate.Span, failure error) error {
-	expired := false
-	err := r.betweenPasses(ctx, func(p *keeper.Pass, _ *keeper.Lag) (err error) {
-		expired, err = p.HasExpired(ctx, r.plan, s)
-		return err
-	})
+	expired, err := r.plan.HasExpired(ctx, s)
 	if err != nil || expired {
 		return err
 	}

@@ -202,7 +202,7 @@ func TestObjectFromBeforeAPurgeIsNotAdopted(t *testing.T) {
 	w.remove(w.objectOf(lost))
 	w.putBack(old)
 	left, err := w.newPass().AdoptSubstitutes(t.Context(), []remotestate.Entry{lost.Entry})
-	if err != nil || len(left) != 1 {
+	if !errors.Is(err, keeper.ErrOnlyOlder) || len(left) != 1 {
 		t.Fatalf("got %v, %v; want the segment to stay lost", left, err)
 	}
 	w.must(w.newPass().Forget(t.Context(), left, &w.lag))
@@ -504,6 +504,30 @@ func TestCrashAtEachStepOfARound(t *testing.T) {
 		w.expect("b@1 marker@5 c-@7 d@8")
 		if got, want := len(w.bucket()), len(w.spans()); got != want {
 			t.Fatalf("after a crash at step %d: got %d objects, want %d", fuse, got, want)
+		}
+	}
+}
+
+// The producer snapshot of a segment that a reversal has cut describes the records that were dropped.
+func TestACutSegmentIsNoOpenTransaction(t *testing.T) {
+	for want, later := range map[report.CompactionWait][]string{"": nil, report.WaitsForLocalRetention: {"c"}} {
+		w := newWorld(t)
+		w.write(-1, "a", "a")
+		cut := w.log.clone()
+		w.segment("b")
+		w.log = cut
+		w.elect(0)
+		for _, d := range w.disks {
+			d.segments = []*piece{{base: 2, end: 2}}
+		}
+		for _, key := range later {
+			w.write(-1, key)
+		}
+		w.expectWait(w.compact(0), want)
+		w.tier()
+		w.compact(0)
+		if got := stored(w.living()...)[0]; got != "a@1" {
+			t.Errorf("the store begins with %s, want a@1", got)
 		}
 	}
 }

@@ -41,7 +41,7 @@ var (
 
 // world is a partition with two replicas, its shard and a store. Passes and rounds are the product's.
 type world struct {
-	t      *testing.T
+	t      testing.TB
 	dir    string
 	nowMs  int64
 	config configdef.Topic
@@ -62,6 +62,12 @@ type world struct {
 
 	// keptMs is how long recovery points keep what is marked. They also keep whatever is marked from pinnedMs on.
 	keptMs, pinnedMs int64
+	// dropsGenerations, restoreEpoch and acceptsOlder are for the passes, and isNearLimit and packed for their environment.
+	dropsGenerations, acceptsOlder, isNearLimit bool
+	restoreEpoch                                int32
+	packed                                      keeper.Packed
+	// value is that of each record.
+	value []byte
 	// fuse is the number of steps until a crash.
 	fuse int
 	// between, if set, runs before each step of a round.
@@ -80,10 +86,11 @@ type object struct {
 	stamp  remotelog.Stamp
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t testing.TB) *world {
 	w := &world{
 		t: t, dir: storetest.Dir(t), nowMs: 1_000_000, machine: remotestate.New(), objects: map[string]*object{}, fuse: math.MaxInt,
-		log:      history{open: map[int64]int64{}, epochs: []kafka.EpochStart{{}}},
+		log:   history{open: map[int64]int64{}, epochs: []kafka.EpochStart{{}}},
+		value: []byte("value"), packed: keeper.Packed{BeforeMs: math.MaxInt64, FromOffset: math.MaxInt64},
 		pinnedMs: math.MaxInt64, limits: compaction.Limits{DedupeBytes: 1 << 20, LoadFactor: loadFactor}, mergeBytes: mergeBytes,
 		config: configdef.Topic{
 			CleanupCompact: true, RemoteStorageEnable: true, RetentionMs: -1, RetentionBytes: -1, LocalRetentionBytes: -1,
@@ -102,8 +109,10 @@ func newWorld(t *testing.T) *world {
 		Store: w.store, Indexes: remoteindex.NewCache(w.store, 1<<20), Pace: new(keeper.Pace), Metrics: new(telemetry.Vec[string, keeper.Counters]),
 		Copying: ratelimit.NewLimiter(ratelimit.Unlimited, time.Second), Forget: func(...*objectstore.SegmentMetadata) {}, MaxCustom: 128,
 		Now: w.now, NewID: uuid.Random, Logger: slog.New(slog.DiscardHandler),
-		Nodes:    func(id int32) (storage.Tier, error) { return w.disks[id], nil },
-		Patience: func() keeper.Patience { return keeper.Patience{Points: time.Duration(w.keptMs) * time.Millisecond} },
+		Nodes:     func(id int32) (storage.Tier, error) { return w.disks[id], nil },
+		Patience:  func() keeper.Patience { return keeper.Patience{Points: time.Duration(w.keptMs) * time.Millisecond} },
+		NearLimit: func(string) bool { return w.isNearLimit },
+		Packed:    func(context.Context, kafka.TopicIDPartition) (keeper.Packed, error) { return w.packed, nil },
 		Needed: func(_ context.Context, _ string, _ uuid.UUID, marked time.Time) bool {
 			return w.nowMs-marked.UnixMilli() < w.keptMs || marked.UnixMilli() >= w.pinnedMs
 		},
@@ -179,6 +188,7 @@ func (w *world) newPass() *keeper.Pass {
 	return &keeper.Pass{
 		Env: w.env, Metadata: w, Owner: w, Partition: partition, Topic: "table", Config: new(w.config), IndexSegments: 2,
 		Node: keeper.Node{ID: int32(w.leader), Tier: w.disks[w.leader]}, Replicas: []int32{0, 1},
+		DropsGenerations: w.dropsGenerations, RestoreEpoch: w.restoreEpoch, AcceptsOlder: w.acceptsOlder,
 	}
 }
 
@@ -188,12 +198,12 @@ func (w *world) round() (keeper.Wait, error) {
 	r := &round{
 		store: w.store, now: w.now, spend: func(context.Context, int64) error { return nil }, limits: w.limits, mergeBytes: w.mergeBytes,
 		dir: w.dir, counters: &w.counters, logger: w.env.Logger,
-		betweenPasses: func(_ context.Context, step func(*keeper.Pass, *keeper.Lag) error) error {
+		plan: keeper.NewRound(func(_ context.Context, step func(*keeper.Pass, *keeper.Lag) error) error {
 			if w.between != nil {
 				w.between()
 			}
 			return step(w.newPass(), &w.lag)
-		},
+		}),
 	}
 	return r.run(w.t.Context())
 }
@@ -218,7 +228,7 @@ func (w *world) write(producer int64, keys ...string) {
 		case key[n-1] == '-':
 			b.Append(w.nowMs, []byte(key[:n-1]), nil)
 		default:
-			b.Append(w.nowMs, []byte(key), []byte("value"))
+			b.Append(w.nowMs, []byte(key), w.value)
 		}
 	}
 	batch, err := b.Build()
@@ -368,6 +378,75 @@ func (w *world) living() (chain []piece) {
 		chain = append(chain, w.objectOf(s).within(s.First, s.Last+1))
 	}
 	return chain
+}
+
+// cut is the objects that a recovery point needs, by key.
+type cut struct {
+	ms   int64
+	keys []string
+}
+
+// cut takes a recovery point of the remote part, and wants it to give the exact table.
+func (w *world) cut() cut {
+	w.t.Helper()
+	c := cut{ms: w.nowMs}
+	var chain []piece
+	for _, s := range w.spans() {
+		read := w.segments().StandIns(s)
+		if len(read) == 0 {
+			read = []remotestate.Span{s}
+		}
+		for _, part := range read {
+			c.keys = append(c.keys, w.objectOf(part).key)
+			chain = append(chain, w.objectOf(part).within(part.First, part.Last+1))
+		}
+	}
+	w.check("a recovery point", chain)
+	return c
+}
+
+// checkCuts wants the store to have the objects of the points that are still kept, and returns those.
+func (w *world) checkCuts(cuts []cut) []cut {
+	w.t.Helper()
+	cuts = slices.DeleteFunc(cuts, func(c cut) bool { return w.nowMs-c.ms >= w.keptMs })
+	bucket := w.bucket()
+	for _, c := range cuts {
+		for _, key := range c.keys {
+			if !slices.Contains(bucket, w.objects[key]) {
+				w.t.Fatalf("the point of %d ms ago needs %v, which is deleted", w.nowMs-c.ms, stored(w.objects[key].piece))
+			}
+		}
+	}
+	return cuts
+}
+
+// checkErasure wants no disk and no object to have a record of a key up to a deletion that counts as erased.
+func (w *world) checkErasure() {
+	w.t.Helper()
+	beforeMs := w.segments().Compaction().Erasure.Proven.Ms
+	deletedAt := map[string]int64{}
+	for _, b := range w.log.batches {
+		for it := recordbatch.RecordsOf(b); !b.IsTransactional() && it.Next(); {
+			if r := it.Record(); r.Value == nil && r.Timestamp < beforeMs {
+				deletedAt[string(r.Key)] = r.Offset
+			}
+		}
+	}
+	var batches []recordbatch.Header
+	for _, o := range w.bucket() {
+		batches = append(batches, o.batches...)
+	}
+	for _, s := range slices.Concat(w.disks[0].segments, w.disks[1].segments) {
+		batches = append(batches, s.batches...)
+	}
+	for _, b := range batches {
+		for it := recordbatch.RecordsOf(b); !b.IsControl() && it.Next(); {
+			if offset, isDeleted := deletedAt[string(it.Record().Key)]; isDeleted && it.Record().Offset <= offset {
+				w.t.Fatalf("%s@%d is still stored, although its deletion at %d counts as erased: %+v",
+					it.Record().Key, it.Record().Offset, offset, w.segments().Compaction())
+			}
+		}
+	}
 }
 
 // joined returns the log that a chain of objects makes with a disk behind it.

@@ -27,22 +27,37 @@ func (p *Pass) adoptLost(ctx context.Context, lag *Lag) error {
 	if failed := p.unreadableIndex(); failed != nil {
 		err = failed // The objects in its range were left out.
 	}
+	objects = slices.DeleteFunc(objects, func(o objectstore.Object) bool { return o.Segment.BaseOffset >= lacking.below })
+	if err == nil && p.Config.CompactsRemotely() {
+		err = p.sortNewestFirst(ctx, objects)
+	}
 	if err != nil {
 		return fmt.Errorf("search the store for %d offsets that %s lacks: %w", lacking.offsets, p.name(), err)
 	}
 	var failure error
 	for _, o := range objects {
-		if o.Segment.BaseOffset < lacking.below {
-			err := p.adoptIfLacking(ctx, o)
-			if failure == nil {
-				failure = err
-			}
+		err := p.adoptIfLacking(ctx, o)
+		if failure == nil {
+			failure = err
 		}
 	}
 	if failure == nil {
 		lag.searched = extentOf(p.line.Lacks(&p.leader.log))
 	}
 	return failure
+}
+
+// sortNewestFirst moves the newest objects of a table to the front, so that they are adopted. If the shard's log is lost, nothing else
+// refuses an older one that has been put back from a copy of the bucket.
+func (p *Pass) sortNewestFirst(ctx context.Context, objects []objectstore.Object) error {
+	found, _, err := describeObjects(ctx, p.Env.Store, p.Topic, objects)
+	newest := remotestate.Newest(found, &p.leader.log)
+	rank := make(map[uuid.UUID]int, len(newest))
+	for i, f := range newest {
+		rank[f.ID] = len(newest) - i
+	}
+	slices.SortStableFunc(objects, func(a, b objectstore.Object) int { return cmp.Compare(rank[b.Segment.ID], rank[a.Segment.ID]) })
+	return err
 }
 
 // listUnrecorded lists the partition's objects, and returns those that the shard does not know, or knows only as a started copy. They are
@@ -86,6 +101,11 @@ func (p *Pass) adoptIfLacking(ctx context.Context, o objectstore.Object) error {
 	if err != nil || decision.Fate != remotestate.Adopt {
 		return err
 	}
+	if p.AcceptsOlder {
+		if err := p.noteReturnedKeys(ctx); err != nil {
+			return err
+		}
+	}
 	if err := p.Adopt(ctx, segment); err != nil {
 		return err
 	}
@@ -101,12 +121,24 @@ func (p *Pass) JudgeOrphan(ctx context.Context, o objectstore.Object) (remotesta
 	return decision, err
 }
 
-// AdoptOrphan adopts an object if the log still lacks its offsets. No other pass over the partition may be running.
-func (p *Pass) AdoptOrphan(ctx context.Context, o objectstore.Object) error {
+// AdoptOrphan adopts an object if the log still lacks its offsets, and reports whether it has. A table may take a newer one instead.
+// No other pass over the partition may be running.
+func (p *Pass) AdoptOrphan(ctx context.Context, o objectstore.Object) (isAdopted bool, _ error) {
 	if err := p.load(ctx); err != nil {
-		return err
+		return false, err
 	}
-	return p.adoptIfLacking(ctx, o)
+	var err error
+	if p.Config.CompactsRemotely() {
+		err = p.adoptLost(ctx, new(Lag))
+	}
+	if err == nil {
+		err = p.adoptIfLacking(ctx, o)
+	}
+	if err != nil {
+		return false, err
+	}
+	_, isAdopted, err = p.view.Segments.Find(o.Segment.ID, o.Segment.BaseOffset, p.loader(ctx))
+	return isAdopted, err
 }
 
 // judge reads an orphan's footer and indexes, and decides its fate. It also returns the record with which to adopt the orphan, or nil if the
@@ -121,8 +153,8 @@ func (p *Pass) judge(ctx context.Context, o objectstore.Object) (remotestate.Orp
 	}
 	segment := RecordOf(p.Topic, m, o.LastModified.UnixMilli())
 	decision := p.line.JudgeOrphan(segment, &p.leader.log)
-	if refusal := p.refusalOf(segment.StartOffset, x.Stamp); refusal != "" && decision.Fate == remotestate.Adopt {
-		decision = remotestate.OrphanDecision{Fate: remotestate.Keep, Reason: decision.Reason + ", but " + refusal}
+	if refusal := p.refusalOf(segment.StartOffset, x.Stamp); refusal != "" && decision.Fate == remotestate.Adopt && !p.AcceptsOlder {
+		decision = remotestate.OrphanDecision{Fate: remotestate.Keep, Reason: decision.Reason + ", but " + refusal + "; --accept-older adopts it"}
 	}
 	return decision, segment, nil
 }

@@ -45,13 +45,14 @@ func (p *Pass) reviewCompaction(ctx context.Context) error {
 	}
 	if isNew {
 		state.RoundMs = p.Env.Now().UnixMilli()
+		state.Generation.RestoreEpoch = p.RestoreEpoch
 	}
 	if !p.leader.log.Has(state.Reliance) {
 		p.Env.Logger.Warn("the log has gone on without records that compaction has relied on, so their keys may lack older values",
 			"partition", p.name(), "relied_on_offsets_below", state.Reliance.Offset)
 		state = remotelog.CompactionState{
 			RoundMs: state.RoundMs, LocallyCleanedOffset: state.LocallyCleanedOffset, PurgedOffset: min(state.PurgedOffset, p.line.End),
-			KeptVersions: state.KeptVersions,
+			KeptVersions: state.KeptVersions, Generation: state.Generation, Erasure: remotelog.Erasure{ReturnedMs: p.Env.Now().UnixMilli()},
 		}
 	}
 	state.LocallyCleanedOffset = p.locallyCleanedOffset(ctx, isNew)
@@ -70,7 +71,7 @@ func (p *Pass) whyNoRoundMayRun(ctx context.Context) (report.CompactionWait, err
 		return report.WaitsForOwnership, nil
 	case p.IndexSegments == 0: // The cluster's restore is not confirmed.
 		return report.WaitsForRestore, nil
-	case p.Env.TimeInDoubt != nil && p.Env.TimeInDoubt():
+	case p.isTimeInDoubt():
 		return report.WaitsForClock, nil
 	case p.awaitsFirstUpload():
 		return report.WaitsForFirstUpload, nil
@@ -80,10 +81,12 @@ func (p *Pass) whyNoRoundMayRun(ctx context.Context) (report.CompactionWait, err
 
 // backlog measures what is left to compact below an offset. obstacle is the reason to report for not compacting beyond that offset.
 func (p *Pass) backlog(ctx context.Context, below int64, obstacle report.CompactionWait) (remotestate.Backlog, error) {
-	return remotestate.BacklogOf(p.view.Segments, &p.line, &p.leader.log, p.Config, p.Env.Now().UnixMilli(), below, obstacle, p.loader(ctx))
+	b, err := remotestate.BacklogOf(p.view.Segments, &p.line, &p.leader.log, p.Config, p.Env.Now().UnixMilli(), below, obstacle, p.loader(ctx))
+	b.NeedsRoom = p.Env.NearLimit != nil && p.Env.NearLimit(p.Topic)
+	return b, err
 }
 
-// surveyCompaction updates lag.Compaction. It goes by the leader alone, whereas BeginRound asks all replicas and the store. So a round that is
+// surveyCompaction updates lag.Compaction. It goes by the leader alone, whereas Round.Begin asks all replicas and the store. So a round that is
 // reported as due here may still have to wait.
 func (p *Pass) surveyCompaction(ctx context.Context, lag *Lag) {
 	lag.Compaction = report.RemoteCompaction{}
@@ -96,7 +99,7 @@ func (p *Pass) surveyCompaction(ctx context.Context, lag *Lag) {
 	out.CleanOffset = state.CleanOffset
 	out.KeylessRecords = state.KeylessRecords
 	out.KeptVersions = state.KeptVersions
-	if state.Settling.Ms > 0 {
+	if state.Settling.Ms > 0 || state.Generation.SinceMs > 0 {
 		out.LastRoundMs = state.RoundMs
 	}
 	b, loadErr := p.backlog(ctx, p.leader.log.LocalStart, report.WaitsForLocalRetention)
@@ -120,6 +123,7 @@ func (p *Pass) surveyCompaction(ctx context.Context, lag *Lag) {
 	if out.WaitsFor == report.WaitsForDeletions {
 		out.Detail = lag.DeleteFailure
 	}
+	out.Erasure = p.surveyErasure(&lag.erasure, out.WaitsFor)
 }
 
 // refusalOf returns why an object from a listing must not become a part of the log; empty if it may.

@@ -61,6 +61,9 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 		p.note(lag, "this cluster does not own the store")
 		return nil
 	}
+	if err := p.rollLocallyCleaned(ctx, lag); err != nil {
+		return err
+	}
 	from, err := p.sourceOfCopies(ctx)
 	if from == nil || err != nil {
 		p.note(lag, "waits for the replica from which the first segments were copied")

@@ -90,7 +90,15 @@ func (p *Pass) deleteOrPostpone(ctx context.Context, due []remotestate.Entry, in
 	isNeeded := func(markedMs int64) bool {
 		return p.Env.Needed != nil && p.Env.Needed(ctx, p.Topic, p.Partition.TopicID, time.UnixMilli(markedMs))
 	}
-	due = slices.DeleteFunc(due, func(e remotestate.Entry) bool { return e.CustomMetadata != nil && isNeeded(e.EventTimestampMs) })
+	due = slices.DeleteFunc(due, func(e remotestate.Entry) bool {
+		switch {
+		case remotestate.RoleOf(e) == remotestate.Held:
+			return true
+		case p.DropsGenerations && p.view.Segments.IsDroppable(e):
+			return false
+		}
+		return e.CustomMetadata != nil && isNeeded(e.EventTimestampMs)
+	})
 	indexes = slices.DeleteFunc(indexes, func(x *remotelog.Index) bool { return x.Object.WasStored() && isNeeded(x.EventTimestampMs) })
 	if len(due)+len(indexes) == 0 {
 		return nil
@@ -209,6 +217,9 @@ func (p *Pass) remove(ctx context.Context, reason string) error {
 		if err := p.recordCompaction(ctx, remotelog.CompactionState{}); err != nil {
 			return err
 		}
+	}
+	if err := p.releaseHeld(ctx, p.Env.Now().UnixMilli()); err != nil {
+		return err
 	}
 	begin := remotelog.PartitionMarked
 	if p.view.Deleting {

@@ -15,7 +15,7 @@ func (p *Pass) limits() remotestate.Limits {
 	if p.Config.CleanupDelete {
 		limits = remotestate.Limits{Ms: p.Config.RetentionMs, Bytes: p.Config.RetentionBytes}
 	}
-	if p.Env.TimeInDoubt != nil && p.Env.TimeInDoubt() {
+	if p.isTimeInDoubt() {
 		limits.Ms = -1
 	}
 	return limits

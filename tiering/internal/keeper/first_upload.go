@@ -27,6 +27,9 @@ import (
 // sourcePatience is how long the first upload waits for a silent replica before it begins again with the leader.
 const sourcePatience = 10 * time.Minute
 
+// rollPause keeps a replica that hangs from costing each pass a timeout.
+const rollPause = time.Minute
+
 // describeReplicas asks all replicas in parallel for their logs, and for their segments that end after from. silent is the error of a replica
 // that has not answered; nil if all have.
 func (p *Pass) describeReplicas(ctx context.Context, from int64) (answered []*replica, silent error) {
@@ -101,22 +104,59 @@ func (p *Pass) awaitsFirstUpload() bool {
 
 // sourceOfCopies returns the replica to copy from now; nil for none.
 func (p *Pass) sourceOfCopies(ctx context.Context) (*replica, error) {
-	if !p.awaitsFirstUpload() {
-		return &p.leader, nil
+	if p.awaitsFirstUpload() && p.line.End < p.compaction().LocallyCleanedOffset {
+		return p.sourceOfFirstUpload(ctx)
 	}
-	from := &p.leader
-	if p.line.End < p.compaction().LocallyCleanedOffset {
-		var err error
-		from, err = p.sourceOfFirstUpload(ctx)
-		if from == nil || err != nil {
-			return nil, err
+	return &p.leader, nil
+}
+
+// rollLocallyCleaned has each replica close the segment with its last locally cleaned offset. All those offsets leave a disk together, so a
+// replica keeps the whole table until that segment is closed, and remote up to its end. With few writes that would take segment.ms.
+//
+// The leader rolls last. If a follower's segment ends at 105 and the leader's at 103, the follower would wait for the leader's next one.
+func (p *Pass) rollLocallyCleaned(ctx context.Context, lag *Lag) error {
+	state := p.compaction()
+	offset := state.LocallyCleanedOffset
+	if offset <= max(state.CleanOffset, p.leader.log.Start) || offset == lag.rolledBehind {
+		return nil
+	}
+	end, allHaveRolled := p.rollFollowers(ctx, offset, lag)
+	if n := len(p.leader.segments); n > 0 && p.leader.segments[n-1].BaseOffset < end {
+		return p.leader.roll(ctx, p.line.End)
+	}
+	if allHaveRolled && !p.awaitsFirstUpload() {
+		lag.rolledBehind = offset
+	}
+	return nil
+}
+
+// rollFollowers has the followers close their segments with the last offset below one. It returns where the longest of those ends.
+func (p *Pass) rollFollowers(ctx context.Context, offset int64, lag *Lag) (end int64, allHaveRolled bool) {
+	end = offset
+	if p.Env.Now().Before(lag.rollPauseEnd) {
+		return end, false
+	}
+	replicas, silent := p.describeReplicas(ctx, offset-1)
+	allHaveRolled = silent == nil
+	if silent != nil {
+		lag.rollPauseEnd = p.Env.Now().Add(rollPause)
+	}
+	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
+	defer cancel()
+	for _, r := range replicas {
+		if r.node.ID == p.Node.ID || r.log.LocalStart >= offset {
+			continue
+		}
+		if len(r.segments) == 1 && r.log.End >= offset {
+			_ = r.roll(ctx, offset-1) // Its segments show whether it has.
+		}
+		if len(r.segments) > 1 {
+			end = max(end, r.segments[0].EndOffset)
+		} else {
+			allHaveRolled = false
 		}
 	}
-	// An idle log would never close the segment that has the offset.
-	if n := len(from.segments); n > 0 && from.segments[n-1].BaseOffset < p.compaction().LocallyCleanedOffset {
-		return from, from.roll(ctx, p.line.End)
-	}
-	return from, nil
+	return end, allHaveRolled
 }
 
 // sourceOfFirstUpload returns the replica from which the first upload goes on: the one whose segments match those uploaded so far, or the

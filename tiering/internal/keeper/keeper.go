@@ -14,6 +14,7 @@
 //   - A stray is a living segment without a span, such as a duplicate. An orphan is an object that the shard does not list.
 //   - An index stands in the shard for a range of older segments, whose metadata is in an index object.
 //   - A placeholder stands for offsets whose segments were lost together with their index object.
+//   - A generation is the objects from which recovery points read a table. Those that rounds have replaced since are held.
 //   - A turn is the time that one step of a pass may take, and a round is one compaction of the remote segments.
 package keeper
 
@@ -67,6 +68,8 @@ type Env struct {
 	MaxCustom int
 	// ShortOfRoom, if set, reports whether a topic's tenant will soon need the space of segments that wait for deletion.
 	ShortOfRoom func(topic string) bool
+	// NearLimit, if set, reports whether a topic's tenant is so near its max.remote.bytes that its tables are compacted at any price.
+	NearLimit func(topic string) bool
 	// Needed, if set, reports whether a recovery point may need a segment that was marked for deletion at a time.
 	Needed func(ctx context.Context, topic string, id uuid.UUID, marked time.Time) bool
 	// Forget is notified of segments that nobody reads any more.
@@ -78,9 +81,10 @@ type Env struct {
 	Logger  *slog.Logger
 	// TimeInDoubt, if set, reports whether deletions by age must wait.
 	TimeInDoubt func() bool
-	// Nodes and Patience are needed only for compacted topics.
+	// Nodes, Patience and Packed are needed only for compacted topics.
 	Nodes    func(id int32) (storage.Tier, error)
 	Patience func() Patience
+	Packed   func(context.Context, kafka.TopicIDPartition) (Packed, error)
 }
 
 // Pass is one round of maintenance on one partition.
@@ -100,6 +104,14 @@ type Pass struct {
 	MetadataOffset int64
 	// Replicas are the nodes that are assigned to the partition.
 	Replicas []int32
+	// Partitions is how many the topic has.
+	Partitions int
+	// DropsGenerations says that recovery points are on, and that all processes can restore a table from a generation.
+	DropsGenerations bool
+	// RelayKeepsMs is how long the relay's objects may have the topic's records.
+	RelayKeepsMs int64
+	// AcceptsOlder is the operator's consent to adopt objects that may bring deleted keys back.
+	AcceptsOlder bool
 	// RestoreEpoch is metadata.RestoreEpoch.
 	RestoreEpoch int32
 	// RetentionWaits is metadata.RetentionWaits. What has expired is then only counted.
@@ -138,10 +150,14 @@ var errOutdated = errors.New("the topic, its configs or its leader have changed"
 // Run makes the pass. It updates lag even if it fails.
 func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	// 1. Load the remote segments and the leader's log.
+	beganMs := p.Env.Now().UnixMilli()
 	if err := p.load(ctx); err != nil {
 		return err
 	}
 	if err := p.releaseShadowed(ctx); err != nil {
+		return err
+	}
+	if err := p.reviewRestore(ctx); err != nil {
 		return err
 	}
 	if err := p.recordLeftBehind(ctx, lag); err != nil {
@@ -187,7 +203,7 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	// 8. Delete the objects of marked segments and indexes.
 	err = errors.Join(rebuildErr, unlessLostIndex(searchErr), copyErr, err, indexErr, p.deleteStarted(ctx, lag))
 	if p.reload(ctx) == nil {
-		err = errors.Join(err, p.reviewKeptVersions(ctx, lag))
+		err = errors.Join(err, p.reviewKeptVersions(ctx, lag), p.reviewGeneration(ctx), p.reviewErasure(ctx, lag, beganMs))
 		lag.CountRemote(p.view)
 		lag.countFailed(p.view)
 		lag.UnreadableIndex = p.unreadableIndex()
@@ -280,6 +296,9 @@ func (p *Pass) sendUpdate(ctx context.Context, logStart int64) error {
 
 // isOutdated reports whether the topic, its configs or its leader have changed since the pass began.
 func (p *Pass) isOutdated() bool { return p.Outdated != nil && p.Outdated() }
+
+// isTimeInDoubt reports whether deletions by age must wait.
+func (p *Pass) isTimeInDoubt() bool { return p.Env.TimeInDoubt != nil && p.Env.TimeInDoubt() }
 
 // name identifies the partition in logs and errors.
 func (p *Pass) name() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition) }

@@ -51,6 +51,11 @@ type Lag struct {
 	searched extent
 	// versionsListed is when the store was last asked for the versions that it has refused to delete.
 	versionsListed time.Time
+	erasure        erasureWatch
+	// rolledBehind is a locally cleaned offset behind which all replicas are known to have closed a segment. After a replica has not
+	// answered, they are not asked again before rollPauseEnd.
+	rolledBehind int64
+	rollPauseEnd time.Time
 }
 
 // extent sums up gaps: how many offsets they have, and where the last one ends.

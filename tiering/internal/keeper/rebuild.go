@@ -128,15 +128,14 @@ func findIndexed(ctx context.Context, store objectstore.Manager, all remotestate
 	if err != nil {
 		return nil, nil, err
 	}
-	isOfHistory := func(_ int64, stamp remotelog.Stamp) bool { return log == nil || log.Has(stamp.Reliance) }
-	return describeObjects(ctx, store, x.Object.Topic, objects, isOfHistory)
+	described, archived, err := describeObjects(ctx, store, x.Object.Topic, objects)
+	described = slices.DeleteFunc(described, func(f remotestate.Found) bool { return log != nil && !log.Has(f.Stamp.Reliance) })
+	return remotestate.EntriesIn(described), archived, err
 }
 
-// describeObjects reads the footers of objects, in any order. It leaves out those that are missing or damaged, and those whose
-// stamp is not admitted.
+// describeObjects reads the footers of objects, in any order. It leaves out those that are missing or damaged.
 func describeObjects(ctx context.Context, store objectstore.Manager, topic string, objects []objectstore.Object,
-	admits func(startOffset int64, stamp remotelog.Stamp) bool,
-) (found []remotestate.Entry, archived []objectstore.Object, _ error) {
+) (found []remotestate.Found, archived []objectstore.Object, _ error) {
 	var mu sync.Mutex
 	readers, ctx := errgroup.WithContext(ctx)
 	readers.SetLimit(footersAtOnce)
@@ -146,9 +145,8 @@ func describeObjects(ctx context.Context, store objectstore.Manager, topic strin
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
-			case err == nil && !admits(m.BaseOffset, x.Stamp):
 			case err == nil:
-				found = append(found, remotestate.EntryOf(RecordOf(topic, m, o.LastModified.UnixMilli())))
+				found = append(found, remotestate.Found{Entry: remotestate.EntryOf(RecordOf(topic, m, o.LastModified.UnixMilli())), Stamp: x.Stamp})
 			case errors.Is(err, objectstore.ErrArchived):
 				archived = append(archived, o)
 			case !remoteindex.IsLost(err):

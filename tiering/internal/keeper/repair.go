@@ -126,6 +126,9 @@ func (p *Pass) Forget(ctx context.Context, lost []remotestate.Entry, lag *Lag) e
 		return err
 	}
 	lost = slices.Collect(remotestate.SegmentsOf(slices.Clone(lost)).All())
+	if err := p.noteReturnedKeys(ctx); err != nil {
+		return err
+	}
 	if err := p.giveUp(ctx, lost, "fsck was told to forget it"); err != nil || !p.Config.RemoteStorageEnable {
 		return err
 	}

@@ -39,10 +39,12 @@ type Replacement struct {
 // resume begins each step of a round after the first. It reloads the partition, and returns ErrOvertaken if the round's plan no longer holds:
 // the configs, the compaction state or the leader's history have changed, or the spans are no longer the planned ones, as after a repair.
 // Spans that retention has removed from the log's start do no harm.
-func (p *Pass) resume(ctx context.Context, r *Round) error {
+func (r *Round) resume(ctx context.Context) error {
+	p := r.pass
 	if err := p.load(ctx); err != nil {
 		return err
 	}
+	r.state.Erasure = p.compaction().Erasure // Passes move that on, and the plan does not depend on it.
 	hindrance, err := p.whyNoRoundMayRun(ctx)
 	if err != nil {
 		return err
@@ -71,55 +73,107 @@ func (p *Pass) resume(ctx context.Context, r *Round) error {
 	return nil
 }
 
-// HasExpired reports whether the log starts behind one of a round's spans.
-func (p *Pass) HasExpired(ctx context.Context, r *Round, s remotestate.Span) (bool, error) {
-	err := p.resume(ctx, r)
-	return s.Last < p.leader.log.Start, err
+// HasExpired reports whether the log starts behind one of the round's spans.
+func (r *Round) HasExpired(ctx context.Context, s remotestate.Span) (hasExpired bool, _ error) {
+	err := r.step(ctx, func() error {
+		err := r.resume(ctx)
+		hasExpired = s.Last < r.pass.leader.log.Start
+		return err
+	})
+	return hasExpired, err
 }
 
 // Replace uploads a filtered segment, and then swaps it for its sources with one record. The same record marks the strays in that range:
 // duplicates that no reader uses, and what an unclean election has left behind. They would keep the values that the round has removed, so they
 // are marked even if the source stays as it is.
-func (p *Pass) Replace(ctx context.Context, r *Round, with *Replacement, lag *Lag) error {
+func (r *Round) Replace(ctx context.Context, with *Replacement) error {
+	return r.step(ctx, func() error { return r.replace(ctx, with) })
+}
+
+func (r *Round) replace(ctx context.Context, with *Replacement) error {
+	p := r.pass
 	last := with.Sources[len(with.Sources)-1].Last
-	if err := p.unindexRange(ctx, with.Sources[0].First, last); err != nil {
+	if err := r.unindexRange(ctx, with.Sources[0].First, last); err != nil {
 		return err
 	}
-	if err := p.resume(ctx, r); err != nil || last < p.leader.log.Start {
+	if err := r.resume(ctx); err != nil || last < p.leader.log.Start {
 		return err
 	}
-	replaced := p.line.StraysIn(with.Sources[0].First, last)
-	var added []remotestate.Entry
+	var replaced, added []remotestate.Entry
+	for _, e := range p.line.StraysIn(with.Sources[0].First, last) {
+		replaced = append(replaced, remotestate.InRole(e, remotelog.DeleteStarted, remotestate.Ordinary, 0))
+	}
 	if with.Data != nil {
-		result, err := p.storeReplacement(ctx, r, with)
+		sources, err := r.markSources(ctx, with)
 		if err != nil {
 			return err
 		}
-		added = append(added, result)
-		for e := range p.view.Segments.Within(with.StartOffset, last).InState(remotelog.CopyFinished) {
-			if slices.ContainsFunc(with.Sources, func(s remotestate.Span) bool { return s.ID == e.ID }) {
-				replaced = append(replaced, e)
-			}
+		result, err := r.storeReplacement(ctx, with)
+		if err != nil {
+			return err
 		}
+		replaced = append(replaced, sources...)
+		added = append(added, result)
 		r.relink(with.Sources[0].First, link{result.ID, last})
 	}
 	if len(replaced) == 0 {
 		return nil
 	}
-	var dropped []uuid.UUID
 	for _, e := range replaced {
-		e.State = remotelog.DeleteStarted
 		e.EventTimestampMs = p.Env.Now().UnixMilli()
-		dropped = append(dropped, e.ID)
+		if remotestate.RoleOf(e) == remotestate.Held { // The last step of the purge limit must not wait for it, whatever the clock says.
+			e.EventTimestampMs = max(e.EventTimestampMs, r.state.Generation.SinceMs+1, r.state.Settling.Ms+1)
+		}
 		added = append(added, e)
 	}
-	if err := p.change(ctx, dropped, added); err != nil {
+	if err := p.change(ctx, r.livingAmong(replaced), added); err != nil {
 		return err
 	}
-	lag.CountRemote(p.view)
+	r.lag.CountRemote(p.view)
 	p.Env.Logger.Info("compaction has replaced remote segments", "partition", p.name(), "offsets", fmt.Sprintf("%d-%d", with.StartOffset, last),
 		"segments", len(replaced), "bytes", with.SizeBytes)
 	return nil
+}
+
+// markSources returns the living sources of a replacement as they are to be marked, without the times of their marks. A source is held,
+// unless recovery points read other segments in its place, whose objects the store has just shown. If one of those is lost, it is
+// returned too, as an ordinary mark, so that later points read the source.
+func (r *Round) markSources(ctx context.Context, with *Replacement) (marked []remotestate.Entry, _ error) {
+	p := r.pass
+	for e := range p.view.Segments.Within(with.StartOffset, with.Sources[len(with.Sources)-1].Last).InState(remotelog.CopyFinished) {
+		if !slices.ContainsFunc(with.Sources, func(s remotestate.Span) bool { return s.ID == e.ID }) {
+			continue
+		}
+		if !p.DropsGenerations {
+			marked = append(marked, remotestate.InRole(e, remotelog.DeleteStarted, remotestate.Ordinary, 0))
+			continue
+		}
+		standIns := p.view.Segments.StandIns(remotestate.WholeSpan(e))
+		lost, err := p.lostAmong(ctx, standIns)
+		role := remotestate.Held
+		switch {
+		case err != nil:
+			return nil, err
+		case lost != nil:
+			marked = append(marked, remotestate.InRole(lost.Entry, remotelog.DeleteStarted, remotestate.Ordinary, 0))
+		case len(standIns) > 0:
+			role = remotestate.Needless
+		}
+		marked = append(marked, remotestate.InRole(e, remotelog.DeleteStarted, role, 0))
+	}
+	return marked, nil
+}
+
+// livingAmong returns the ids of those of some segments that the shard has as living ones.
+func (r *Round) livingAmong(entries []remotestate.Entry) (ids []uuid.UUID) {
+	for _, e := range entries {
+		for recorded := range r.pass.view.Segments.Within(e.StartOffset, e.StartOffset).InState(remotelog.CopyFinished) {
+			if recorded.ID == e.ID {
+				ids = append(ids, e.ID)
+			}
+		}
+	}
+	return ids
 }
 
 // relink replaces the links for the offsets from first to l.last by l, so that resume expects the round's own new segment there.
@@ -133,7 +187,8 @@ func (r *Round) relink(first int64, l link) {
 //
 // They are never indexed again, because a lost index object is rebuilt from a listing, in which only the stamp tells a current object from an
 // outdated one. A segment that rounds leave unchanged keeps its old stamp, so it would look outdated.
-func (p *Pass) unindexRange(ctx context.Context, first, last int64) error {
+func (r *Round) unindexRange(ctx context.Context, first, last int64) error {
+	p := r.pass
 	if err := p.reload(ctx); err != nil {
 		return err
 	}
@@ -153,8 +208,9 @@ func (p *Pass) unindexRange(ctx context.Context, first, last int64) error {
 }
 
 // storeReplacement uploads the new segment, and returns the entry that finishes its copy.
-func (p *Pass) storeReplacement(ctx context.Context, r *Round, with *Replacement) (remotestate.Entry, error) {
-	segment, err := p.describeReplacement(with)
+func (r *Round) storeReplacement(ctx context.Context, with *Replacement) (remotestate.Entry, error) {
+	p := r.pass
+	segment, err := r.describeReplacement(with)
 	if err != nil {
 		return remotestate.Entry{}, err
 	}
@@ -188,9 +244,10 @@ func (p *Pass) storeReplacement(ctx context.Context, r *Round, with *Replacement
 }
 
 // describeReplacement returns the first record of the new segment. It has the times of its newest source, by which it expires.
-func (p *Pass) describeReplacement(with *Replacement) (*remotelog.Segment, error) {
+func (r *Round) describeReplacement(with *Replacement) (*remotelog.Segment, error) {
+	p := r.pass
 	s := &remotelog.Segment{
-		Topic: p.Topic, Partition: p.Partition, ID: p.Env.NewID(), BrokerID: p.Env.BrokerID, State: remotelog.CopyStarted,
+		Topic: p.Topic, Partition: p.Partition, ID: p.Env.NewID(), BrokerID: int32(remotestate.Rewritten), State: remotelog.CopyStarted,
 		StartOffset: with.StartOffset, EndOffset: with.Sources[len(with.Sources)-1].Last, MaxTimestampMs: -1,
 		SizeBytes: int32(with.SizeBytes), TxnIndexEmpty: len(with.Data.Indexes.Transaction) == 0,
 	}

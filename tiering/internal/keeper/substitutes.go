@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -22,7 +23,7 @@ import (
 const maxEarlier = 4
 
 // AdoptSubstitutes replaces lost segments by the orphans that hold their records, with one search for all. It returns what is still
-// lost, also with an error. No other pass over the partition may be running.
+// lost, also with an error, which is ErrOnlyOlder if the operator must decide. No other pass over the partition may be running.
 func (p *Pass) AdoptSubstitutes(ctx context.Context, lost []remotestate.Entry) (left []remotestate.Entry, _ error) {
 	if err := p.loadForRepair(ctx); err != nil {
 		return lost, err
@@ -31,20 +32,26 @@ func (p *Pass) AdoptSubstitutes(ctx context.Context, lost []remotestate.Entry) (
 	if err != nil {
 		return lost, fmt.Errorf("search the store for lost segments of %s: %w", p.name(), err)
 	}
-	admits := func(startOffset int64, stamp remotelog.Stamp) bool { return p.refusalOf(startOffset, stamp) == "" }
-	orphans, archived, err := describeObjects(ctx, p.Env.Store, p.Topic, objectsNear(objects, lost), admits)
+	orphans, archived, err := describeObjects(ctx, p.Env.Store, p.Topic, objectsNear(objects, lost))
 	if err != nil {
 		return lost, err
 	}
-	for i, e := range lost {
-		substitute := p.substituteWhole
+	replaced, err := p.replacedBefore(ctx, lost)
+	if err != nil {
+		return lost, err
+	}
+	s := &search{pass: p, found: slices.Concat(orphans, replaced), stamps: map[uuid.UUID]remotelog.Stamp{}}
+	// The last goes first, because it depends on the segments behind a table's object whether that brings a key back.
+	lost = slices.SortedFunc(slices.Values(lost), func(a, b remotestate.Entry) int { return cmp.Compare(a.StartOffset, b.StartOffset) })
+	for i, e := range slices.Backward(lost) {
+		substitute := s.substituteWhole
 		if remotestate.IsPlaceholder(e.SizeBytes) {
-			substitute = p.shrink
+			substitute = s.substituteParts
 		}
-		rest, err := substitute(ctx, e, orphans)
-		left = append(left, rest...)
+		rest, err := substitute(ctx, e)
+		left = slices.Insert(left, 0, rest...)
 		if err != nil {
-			return append(left, lost[i+1:]...), err
+			return slices.Concat(lost[:i], left), err
 		}
 	}
 	for _, o := range archived {
@@ -54,6 +61,9 @@ func (p *Pass) AdoptSubstitutes(ctx context.Context, lost []remotestate.Entry) (
 		if slices.ContainsFunc(left, beginsIn) {
 			return left, archivedError(o)
 		}
+	}
+	if s.hasOlder {
+		return left, ErrOnlyOlder
 	}
 	return left, nil
 }
@@ -85,28 +95,56 @@ func objectsNear(objects []objectstore.Object, lost []remotestate.Entry) []objec
 	return slices.Collect(maps.Values(near))
 }
 
-// substituteWhole replaces a segment if the orphans have all its records, and otherwise returns it.
-func (p *Pass) substituteWhole(ctx context.Context, e remotestate.Entry, orphans []remotestate.Entry) ([]remotestate.Entry, error) {
+// substituteParts replaces what the orphans have of a placeholder, and returns the placeholders that are left.
+func (s *search) substituteParts(ctx context.Context, e remotestate.Entry) ([]remotestate.Entry, error) {
+	isRefused := func(f remotestate.Found) bool { return f.IsMarked || s.pass.refusalOf(f.StartOffset, f.Stamp) != "" }
+	return s.pass.shrink(ctx, e, remotestate.EntriesIn(slices.DeleteFunc(slices.Clone(s.found), isRefused)))
+}
+
+// substituteWhole replaces a segment if other objects have all its records, and otherwise returns it.
+func (s *search) substituteWhole(ctx context.Context, e remotestate.Entry) ([]remotestate.Entry, error) {
 	unchanged := []remotestate.Entry{e}
-	chain, gaps := remotestate.Cover(e.Segment, p.leader.log.Start, orphans)
-	if len(chain) == 0 || len(gaps) > 0 {
-		return unchanged, nil
-	}
-	// Only the footers and indexes of the orphans have been read, so their records may be damaged too. They therefore replace only an object
-	// whose own footer is missing or damaged, and not one of which most may still be readable.
-	if err := p.Env.Store.CheckFooter(ctx, SegmentMetadata(&e)); !remoteindex.IsLost(err) {
+	chain, err := s.exactChain(ctx, e)
+	if err != nil {
 		return unchanged, err
 	}
+	if len(chain) == 0 {
+		return s.substituteOlder(ctx, e)
+	}
+	// Only the footers and indexes of the substitutes have been read, so their records may be damaged too. Unless the operator says so, they
+	// therefore replace only an object whose own footer is missing or damaged, and not one of which most may still be readable.
+	switch err := s.pass.Env.Store.CheckFooter(ctx, SegmentMetadata(&e)); {
+	case err == nil:
+		return s.substituteOlder(ctx, e)
+	case !remoteindex.IsLost(err):
+		return unchanged, err
+	}
+	return s.pass.substitute(ctx, e, chain, "other objects hold its records")
+}
+
+// substitute adopts a chain of segments, and gives up the one that they replace. It returns that if it fails.
+func (p *Pass) substitute(ctx context.Context, e remotestate.Entry, chain []remotestate.Found, reason string) ([]remotestate.Entry, error) {
+	unchanged := []remotestate.Entry{e}
 	recorded, err := p.overlapping(ctx, e)
 	if err != nil {
 		return unchanged, err
 	}
-	for _, orphan := range without(chain, recorded) {
-		if err := p.Adopt(ctx, orphan.Segment); err != nil {
+	for _, f := range slices.Backward(chain) {
+		switch {
+		case slices.ContainsFunc(recorded, func(other remotestate.Entry) bool { return other.ID == f.ID }):
+		case f.IsMarked:
+			err = p.takeBack(ctx, []remotestate.Entry{f.Entry}, nil)
+		default:
+			err = p.Adopt(ctx, f.Segment)
+		}
+		if err == nil {
+			err = p.reload(ctx)
+		}
+		if err != nil {
 			return unchanged, err
 		}
 	}
-	if err := p.giveUp(ctx, unchanged, "other objects hold its records"); err != nil {
+	if err := p.giveUp(ctx, unchanged, reason); err != nil {
 		return unchanged, err
 	}
 	return nil, nil

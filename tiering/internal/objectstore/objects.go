@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"context"
+	"errors"
 
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
@@ -57,4 +58,19 @@ type Versions interface {
 	DeleteVersions(ctx context.Context, versions []blob.Version) (errs []error)
 	// Erase deletes objects with their versions, whatever rsm.config.delete.versions says, and fails for those that are left.
 	Erase(ctx context.Context, keys []string) (errs []error)
+}
+
+// FormerVersions lists what a versioned bucket has kept of the deleted objects under a prefix. existing is the key of an object that was
+// stored lately, or empty. If that has no version id, there is no listing, for which a bucket without versioning need not grant the right.
+func FormerVersions(ctx context.Context, store Versions, prefix, existing string) ([]blob.Version, error) {
+	if existing != "" {
+		if isVersioned, err := store.IsVersioned(ctx, existing); err != nil || !isVersioned {
+			return nil, err
+		}
+	}
+	former, err := store.ListVersions(ctx, prefix, func(v blob.Version) bool { return !v.IsLatest && !v.IsDeleteMarker })
+	if existing == "" && errors.Is(err, blob.ErrUnsupported) {
+		return nil, nil
+	}
+	return former, err
 }

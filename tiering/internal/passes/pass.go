@@ -28,7 +28,8 @@ func (s *Scheduler) env() *keeper.Env {
 	return &keeper.Env{
 		Store: s.deps.Ownership.OwnStore(), Indexes: s.deps.Store.Indexes(), Forget: s.deps.Store.Reader().Forget,
 		BrokerID: s.deps.Settings.NodeID, MaxCustom: s.deps.Settings.MaxCustom, Copying: s.deps.Limits.Copying,
-		Pace: &s.pace, Metrics: &s.counters, ShortOfRoom: s.isShortOfRoom, Needed: s.deps.Needed,
+		Pace: &s.pace, Metrics: &s.counters, ShortOfRoom: s.isShortOfRoom, NearLimit: s.isNearLimit,
+		Needed: s.deps.Needed, Packed: s.deps.Packed,
 		Now: s.deps.Clock.Now, TimeInDoubt: s.deps.Clock.InDoubt, NewID: uuid.Random, Logger: s.deps.Logger,
 		Nodes: func(id int32) (storage.Tier, error) { return s.deps.Replicas.Node(id) }, Patience: s.patience,
 	}
@@ -49,13 +50,50 @@ func (s *Scheduler) isShortOfRoom(topic string) bool {
 	return s.deps.Usage.Of(tenant.PrefixOf(topic)).IsHalfFull(tenant.RemoteBytes)
 }
 
+func (s *Scheduler) isNearLimit(topic string) bool {
+	return s.deps.Usage.Of(tenant.PrefixOf(topic)).IsCrowded(tenant.RemoteBytes)
+}
+
+// upgrade says whether all processes of an image can restore a table from a generation.
+type upgrade struct {
+	metadataOffset int64
+	isDone         bool
+}
+
+// dropsGenerations returns keeper.Pass.DropsGenerations. It remembers the last answer, which takes each process's declaration.
+func (s *Scheduler) dropsGenerations(image *metadata.Image) bool {
+	if s.deps.Needed == nil {
+		return false
+	}
+	last := s.upgrade.Load()
+	if last == nil || last.metadataOffset != image.Offset() {
+		last = &upgrade{image.Offset(), len(clustersettings.Read(image).Lacking(clustersettings.DroppedGenerations)) == 0}
+		s.upgrade.Store(last)
+	}
+	return last.isDone
+}
+
+// describeTable gives a pass what only a compacted topic needs.
+func (s *Scheduler) describeTable(p *keeper.Pass, image *metadata.Image) {
+	topic := image.Topic(p.Partition.TopicID)
+	if topic == nil || !p.Config.CompactsRemotely() {
+		return
+	}
+	p.Partitions = len(topic.Partitions)
+	p.DropsGenerations = s.dropsGenerations(image)
+	node := metadata.Configs(image, s.deps.Settings.Node)
+	if configdef.RelayEnable.Of(node.Layers(image.Config(metadata.ResourceTopic, p.Topic))) {
+		p.RelayKeepsMs = 2 * configdef.RelayRetentionMs.Duration(node).Milliseconds() // Its sweeps take less than that time again.
+	}
+}
+
 // NewPass returns a pass that has no node yet. Only the scheduler and InPlaceOfPass may let it copy or expire.
 func (s *Scheduler) NewPass(j Job, image *metadata.Image) *keeper.Pass {
 	var replicas []int32
 	if at := image.Partition(j.Partition.TopicID, j.Partition.Partition); at != nil {
 		replicas = at.Replicas
 	}
-	return &keeper.Pass{
+	p := &keeper.Pass{
 		Replicas: replicas,
 		Env:      s.env(), Metadata: j.Shard, Owner: s.deps.Ownership.GuardOf(j.Shard), Partition: j.Partition, Topic: j.Topic,
 		Config: s.deps.View.TopicConfig(image, j.Topic), Shard: j.Shard.Number, ShardEpoch: j.Shard.Epoch, MetadataOffset: image.Offset(),
@@ -68,6 +106,8 @@ func (s *Scheduler) NewPass(j Job, image *metadata.Image) *keeper.Pass {
 			j.task.Lag = lag
 		},
 	}
+	s.describeTable(p, image)
+	return p
 }
 
 // Pass makes one pass over a partition.

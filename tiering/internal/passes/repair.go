@@ -15,22 +15,30 @@ import (
 
 // Outcome is how the repair of one segment has ended.
 type Outcome struct {
-	// Done says what was done, unless Err is set. That is keeper.ErrNoReplica if some of the records are nowhere.
+	// Done says what was done, unless Err is set. That is keeper.ErrNoReplica if some of the records are nowhere, and
+	// keeper.ErrOnlyOlder if a table could go back to an older state.
 	Done string
 	Err  error
 	// Partly means that a part of a placeholder was repaired.
 	Partly bool
 }
 
-// Repair replaces missing or damaged segments of one partition by copies from replicas, or by other objects with their records. If
-// mayForget is set, it gives up the rest together. It returns an outcome for each segment.
-func (s *Scheduler) Repair(ctx context.Context, shard metashards.Shard, lost []remotestate.Entry, mayForget bool) []Outcome {
+// Consent is what the operator allows a repair to lose. The zero value allows nothing.
+type Consent struct {
+	// Forget gives up what no replica and no object has. AcceptOlder lets a table go back to older objects.
+	Forget, AcceptOlder bool
+}
+
+// Repair replaces missing or damaged segments of one partition by copies from replicas, or by other objects with their records. With
+// consent, it gives up the rest together. It returns an outcome for each segment.
+func (s *Scheduler) Repair(ctx context.Context, shard metashards.Shard, lost []remotestate.Entry, consent Consent) []Outcome {
 	if len(lost) == 0 {
 		return nil
 	}
 	j := Job{Partition: lost[0].Partition, Topic: lost[0].Topic, Shard: shard}
 	// refusal is why nothing is given up. The replicas are asked first, so that one which returns meanwhile is not passed over.
 	refusal := keeper.ErrNoReplica
+	mayForget := consent != Consent{}
 	if mayForget {
 		refusal = s.NewPass(j, s.deps.View.Newest()).RequireAnswers(ctx, s.deps.Replicas.ReplicasOf(j.Partition))
 	}
@@ -42,19 +50,22 @@ func (s *Scheduler) Repair(ctx context.Context, shard metashards.Shard, lost []r
 		if err := p.RequireOwnStore(ctx); err != nil {
 			return err
 		}
+		p.AcceptsOlder = consent.AcceptOlder && refusal == nil
 		left, err = p.AdoptSubstitutes(ctx, left)
-		if err != nil {
+		switch {
+		case err != nil && (refusal == nil || !consent.AcceptOlder):
 			return err
-		}
-		if refusal != nil || len(left) == 0 {
+		case refusal != nil || len(left) == 0:
 			return refusal
+		case !consent.Forget:
+			return keeper.ErrNoReplica
 		}
 		return p.Forget(ctx, left, lag)
 	})
 	stillLost := remotestate.SegmentsOf(left)
 	for i, e := range lost {
 		if errors.Is(outcomes[i].Err, keeper.ErrNoReplica) {
-			outcomes[i] = outcomeOf(e, stillLost, err)
+			outcomes[i] = outcomeOf(e, stillLost, err, consent)
 		}
 	}
 	return outcomes
@@ -95,7 +106,7 @@ func (s *Scheduler) restore(ctx context.Context, j Job, lost []remotestate.Entry
 }
 
 // outcomeOf returns the outcome for a segment that the replicas could not restore. err is why stillLost were not given up.
-func outcomeOf(e remotestate.Entry, stillLost remotestate.Segments, err error) Outcome {
+func outcomeOf(e remotestate.Entry, stillLost remotestate.Segments, err error, consent Consent) Outcome {
 	var ranges []string
 	unchanged := false
 	for part := range stillLost.Within(e.StartOffset, e.EndOffset).All() {
@@ -103,6 +114,9 @@ func outcomeOf(e remotestate.Entry, stillLost remotestate.Segments, err error) O
 		if e.StartOffset <= part.StartOffset && part.EndOffset <= e.EndOffset {
 			ranges = append(ranges, fmt.Sprintf("%d-%d", part.StartOffset, part.EndOffset))
 		}
+	}
+	if len(ranges) == 0 && consent.AcceptOlder {
+		return Outcome{Done: "adopted other objects; if those are older, deleted keys may be back, and later changes are lost"}
 	}
 	if len(ranges) == 0 {
 		return Outcome{Done: "adopted other objects with its records"}

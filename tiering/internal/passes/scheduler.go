@@ -49,6 +49,8 @@ type Deps struct {
 	Logger    *slog.Logger
 	// Needed is keeper.Env.Needed; it is nil while recovery points are off.
 	Needed func(ctx context.Context, topic string, id uuid.UUID, marked time.Time) bool
+	// Packed is keeper.Env.Packed.
+	Packed func(context.Context, kafka.TopicIDPartition) (keeper.Packed, error)
 	// KeptByPoints is how long recovery points normally need a segment after it was marked for deletion.
 	KeptByPoints func() time.Duration
 	// OnCompaction gets what each pass has found to compact.
@@ -61,7 +63,8 @@ type Deps struct {
 
 // Scheduler is safe for concurrent use.
 type Scheduler struct {
-	deps Deps
+	deps    Deps
+	upgrade atomic.Pointer[upgrade]
 
 	deletions metadata.Deletions
 	// All passes share pace and counters.

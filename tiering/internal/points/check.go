@@ -184,7 +184,7 @@ func (f *findings) note(err error) error {
 }
 
 // remotePart checks a log's remote segments, and adds their damage to found. The restore of a topic may read other objects in place of a lost
-// segment. A restored cluster (ofCluster) goes on with exactly the segments that the point lists, so those must be intact.
+// segment. A restored cluster (ofCluster) goes on with the segments that the point lists or their stand-ins, so those must be intact.
 func (c *checker) remotePart(ctx context.Context, r *reader, of partition, l *Log, ofCluster bool, found *findings) error {
 	if c.segments == nil || l.Start >= l.Base {
 		return nil
@@ -208,7 +208,7 @@ func (c *checker) remotePart(ctx context.Context, r *reader, of partition, l *Lo
 	look := func(s remotestate.Span) error { return c.segment(ctx, judge, s, s.Last+1 == remote.line.End) }
 	for s, err := range remote.spans(ctx, 0) {
 		if err == nil && ofCluster {
-			err = r.spanFault(look(s), of, s)
+			err = r.spanFault(remote.useRecorded(s, look), of, s)
 		} else if err == nil {
 			err = r.spanFault(remote.use(ctx, s, look), of, s)
 		}

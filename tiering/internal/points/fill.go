@@ -26,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 const (
@@ -238,10 +239,10 @@ func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, 
 			break
 		}
 		if s.Last == s.EndOffset {
-			indexes, err := f.Segments.FetchIndexes(ctx, keeper.SegmentMetadata(&s.Entry))
+			producers, err := f.producersBehind(ctx, remote, s)
 			if err == nil {
 				start.LocalLogStartOffset = s.Last + 1
-				start.ProducerSnapshot = indexes.ProducerSnapshot
+				start.ProducerSnapshot = producers
 				break
 			}
 			if err := f.skip(f.source.spanDamage(err, of, s)); err != nil {
@@ -262,6 +263,21 @@ func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, 
 		}}})
 		return cmp.Or(resp.GetPartitions()...).GetErrorCode(), err
 	})
+}
+
+// producersBehind returns the producer snapshot at the end of a span. It is empty if the segment there goes on in another history.
+func (f *filler) producersBehind(ctx context.Context, remote *remotePart, s remotestate.Span) (snapshot []byte, _ error) {
+	err := remote.useRecorded(s, func(part remotestate.Span) error {
+		if part.EndOffset != s.Last {
+			return nil
+		}
+		indexes, err := f.Segments.FetchIndexes(ctx, keeper.SegmentMetadata(&part.Entry))
+		if err == nil {
+			snapshot = indexes.ProducerSnapshot
+		}
+		return err
+	})
+	return snapshot, err
 }
 
 // withLeader makes a call, which returns the partition's error code.

@@ -115,7 +115,7 @@ func (p *pace) await(ctx context.Context, maxDue int64) error {
 			return fmt.Errorf("%s: %w", p.of, err)
 		}
 		due, active := backlog(d)
-		// A leader whose disk is nearly full does not roll, so it is asked only once.
+		// A leader of release 1.1 does not roll on a full disk, so it is asked only once.
 		roll = !rolled && active >= p.segmentBytes
 		if roll {
 			rolled = true

@@ -111,7 +111,11 @@ func (r *reader) spanFault(err error, of partition, s remotestate.Span) error {
 	if inspect.KindOf(err) == "" {
 		return err
 	}
-	return newDamage(err, of, s.First, s.Last+1, r.keyOf(s), ID(s.Segment.EventTimestampMs))
+	faulty := s
+	if standIn, ok := errors.AsType[*standInError](err); ok {
+		faulty = standIn.Span
+	}
+	return newDamage(err, of, s.First, s.Last+1, r.keyOf(faulty), ID(faulty.Segment.EventTimestampMs))
 }
 
 // keyOf is for a segment whose read has failed. If it has no key, the read's error says so.

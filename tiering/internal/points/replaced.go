@@ -17,9 +17,41 @@ import (
 // maxOverlapping is how many objects that begin before an offset are searched for it. Each repair may have added one.
 const maxOverlapping = 4
 
-// use calls a function for a span, and if its object is lost, for the spans that replace it. Without those it returns the first error.
+// standInError is the fault of a segment that a point reads in place of another.
+type standInError struct {
+	remotestate.Span
+	cause error
+}
+
+func (e *standInError) Error() string { return e.cause.Error() }
+func (e *standInError) Unwrap() error { return e.cause }
+
+// useRecorded calls a function for a span, or for its stand-ins if a round of compaction has written it. The next round deletes such a
+// segment without waiting for the point, so it is tried only if a stand-in is lost.
+func (p *remotePart) useRecorded(s remotestate.Span, visit func(remotestate.Span) error) error {
+	standIns := p.segments.StandIns(s)
+	if len(standIns) == 0 {
+		return visit(s)
+	}
+	for _, standIn := range standIns {
+		lost := visit(standIn)
+		if lost == nil {
+			continue
+		}
+		if !isUnreadable(lost) {
+			return &standInError{standIn, lost}
+		}
+		if err := visit(s); !isUnreadable(err) {
+			return err
+		}
+		return &standInError{standIn, lost}
+	}
+	return nil
+}
+
+// use is useRecorded, but if an object is lost, it goes on with others that replace it. Without those it returns the first error.
 func (p *remotePart) use(ctx context.Context, s remotestate.Span, visit func(remotestate.Span) error) error {
-	lost := visit(s)
+	lost := p.useRecorded(s, visit)
 	if !isUnreadable(lost) {
 		return lost
 	}

@@ -51,6 +51,7 @@ type Service struct {
 
 	// points is set by Start if recovery points are on.
 	points atomic.Pointer[recoveryPoints]
+	packs  packsView
 }
 
 // NewService returns a service that does nothing until Start.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // sweep is one round of deleting the points that have expired, and the packs, the objects with their contents, that no kept point needs.
@@ -21,10 +22,16 @@ type sweep struct {
 	used map[string]int64
 	// pinned are the points that stay however old they are.
 	pinned []ID
+	// tables are those of the newest point, and times is that point without its topics.
+	tables map[uuid.UUID]tableInPoint
+	times  Point
 }
 
 func newSweep(b Bucket, last *Point, keepFrom ID) *sweep {
-	return &sweep{bucket: b, keepFrom: keepFrom, last: last.ID, used: last.usedBytes(), pinned: last.lastAtomic()}
+	return &sweep{
+		bucket: b, keepFrom: keepFrom, last: last.ID, used: last.usedBytes(), pinned: last.lastAtomic(),
+		tables: tablesOf(last), times: Point{Time: last.Time, Shift: last.Shift, IntervalMs: last.IntervalMs, Metadata: last.Metadata},
+	}
 }
 
 // run deletes the points that have expired, and then the packs that only those have needed. It first tells found which packs are
@@ -57,7 +64,11 @@ func (s *sweep) run(ctx context.Context, found func(inspection)) (oldest time.Ti
 			oldest = p.Time
 		}
 	}
-	return oldest, s.bucket.delete(ctx, e.garbage(packs, needed))
+	garbage := e.garbage(packs, needed)
+	if err := s.bucket.delete(ctx, garbage); err != nil {
+		return oldest, err
+	}
+	return oldest, s.leaveNote(ctx, packs, garbage)
 }
 
 // addNeeds notes the objects of a point, and returns its manifest. It takes all packs that the index has ever named, which saves

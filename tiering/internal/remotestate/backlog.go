@@ -1,8 +1,6 @@
 package remotestate
 
 import (
-	"math"
-
 	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -10,8 +8,7 @@ import (
 )
 
 // This file decides when a partition's remote segments are due for a round of compaction, and tells the operator what a round waits for.
-// Segments below the clean offset have been compacted, and later ones are dirty. A round marks the objects that it replaces for deletion,
-// but recovery points may keep those for a day, so frequent rounds cost space.
+// Segments below the clean offset have been compacted, and later ones are dirty.
 
 // maxDeletionWaitMs is how long a round that would gain little waits for the objects that the last one has replaced.
 const maxDeletionWaitMs = 24 * 60 * 60 * 1000
@@ -28,10 +25,12 @@ type Backlog struct {
 	Obstacle report.CompactionWait
 	// Limit is the purge limit: the offset below which tombstones may be dropped (see Segments.PurgeLimit).
 	Limit remotelog.CleanMark
+	// NeedsRoom is for the caller to set if the topic's tenant is near its max.remote.bytes.
+	NeedsRoom bool
 
-	// firstDirtyMs is when the first dirty segment was copied. firstMarkMs is when the first of the replaced objects was marked for
-	// deletion, or math.MaxInt64 if none waits for that.
-	firstDirtyMs, firstMarkMs int64
+	// firstDirtyMs is when the first dirty segment was copied, and marks are those of the replaced objects.
+	firstDirtyMs int64
+	marks        marks
 }
 
 // BacklogOf measures a lineage, of which a round may filter the segments that end below an offset. obstacle is the reason for that offset.
@@ -39,7 +38,7 @@ func BacklogOf(all Segments, line *Lineage, log *Log, config *configdef.Topic, n
 ) (Backlog, error) {
 	b := Backlog{State: all.compaction, Config: config, NowMs: nowMs, Boundary: log.Start, Obstacle: obstacle}
 	b.Limit = all.PurgeLimit(log, nowMs, config.DeleteRetentionMs)
-	b.firstMarkMs, _ = all.marks(log, b.State.CleanOffset)
+	b.marks = all.marksBelow(log, b.State.CleanOffset)
 	for _, gap := range line.Lacks(log) {
 		if all.Overlaps(gap.Start, gap.End) && gap.Start < below { // Another leader may find these records in its history.
 			below = gap.Start
@@ -86,19 +85,19 @@ func (b *Backlog) exceedsRatio() bool {
 	return float64(b.CleanableBytes) > b.Config.MinCleanableDirtyRatio*float64(b.CleanBytes+b.CleanableBytes)
 }
 
-// isDirtyEnough reports whether the dirty segments call for a round: the last round has stopped short of its goal, max.compaction.lag.ms
-// has passed, or the dirty ratio is exceeded.
+// isDirtyEnough reports whether the dirty segments call for a round: the last round has stopped short of its goal, the tenant needs
+// room, max.compaction.lag.ms has passed, or the dirty ratio is exceeded.
 func (b *Backlog) isDirtyEnough() bool {
 	sinceRoundMs := b.NowMs - b.State.RoundMs
 	switch {
 	case b.CleanableBytes == 0:
 		return false
-	case b.State.GoalOffset > b.State.CleanOffset, sinceRoundMs >= b.Config.MaxCompactionLagMs:
+	case b.State.GoalOffset > b.State.CleanOffset, b.NeedsRoom, sinceRoundMs >= b.Config.MaxCompactionLagMs:
 		return true
 	}
-	// The objects that a round replaces may stay for a day. If at least half of what it rewrites is new, they add up to at most twice
-	// what was produced. A costlier round waits until the last round's objects are deleted, for up to maxDeletionWaitMs.
-	isCheap := b.CleanableBytes >= b.CleanBytes || b.firstMarkMs == math.MaxInt64
+	// Outside of a generation, the objects that a round replaces may stay for a day. If at least half of what it rewrites is new, they add
+	// up to at most twice what was produced. A costlier round waits until such objects are deleted, for up to maxDeletionWaitMs.
+	isCheap := b.CleanableBytes >= b.CleanBytes || b.marks.unheld.lastMs <= b.State.Generation.SinceMs
 	return b.exceedsRatio() && (isCheap || sinceRoundMs >= maxDeletionWaitMs)
 }
 
@@ -107,17 +106,20 @@ func (b *Backlog) hasDeadline() bool {
 	return saturate.Millis(b.Config.MaxCompactionLagMs) != saturate.Forever
 }
 
-// HasTombstonesDue reports whether max.compaction.lag.ms asks for a round that drops tombstones, even if nothing is dirty.
-func (b *Backlog) HasTombstonesDue() bool {
+// hasTombstonesToDrop reports whether max.compaction.lag.ms applies to tombstones below the purge limit that the last round could not drop.
+func (b *Backlog) hasTombstonesToDrop() bool {
 	c := b.State
 	t := c.Tombstones
-	if !b.hasDeadline() || t.LastHorizonMs == 0 || b.Limit.Offset <= t.FirstOffset {
-		return false
-	}
-	// One round for all is cheaper than one for each horizon.
-	dueMs := min(t.LastHorizonMs, saturate.Add(max(t.FirstHorizonMs, c.RoundMs), b.Config.MaxCompactionLagMs))
 	isNews := b.Limit.Offset > c.Settled.Offset || c.RoundMs < t.LastHorizonMs
-	return b.NowMs >= dueMs && isNews
+	return b.hasDeadline() && t.LastHorizonMs > 0 && b.Limit.Offset > t.FirstOffset && isNews
+}
+
+// HasTombstonesDue reports whether max.compaction.lag.ms asks for a round that drops tombstones, even if nothing is dirty.
+func (b *Backlog) HasTombstonesDue() bool {
+	t := b.State.Tombstones
+	// One round for all is cheaper than one for each horizon.
+	dueMs := min(t.LastHorizonMs, saturate.Add(max(t.FirstHorizonMs, b.State.RoundMs), b.Config.MaxCompactionLagMs))
+	return b.hasTombstonesToDrop() && b.NowMs >= dueMs
 }
 
 // WaitsFor returns why the store has records that could go; empty if it has none.
@@ -131,7 +133,7 @@ func (b *Backlog) WaitsFor() report.CompactionWait {
 		return b.Obstacle
 	case b.CleanableBytes > 0 && !b.exceedsRatio():
 		return report.WaitsForDirtyRatio
-	case b.firstMarkMs != math.MaxInt64:
+	case !b.marks.all.isEmpty():
 		return report.WaitsForDeletions
 	case hasTombstones:
 		return report.WaitsForHorizon
@@ -158,6 +160,6 @@ func (b *Backlog) Overdue(keptMs int64) (ms int64, forDeletions bool) {
 	if t := b.State.Tombstones; t.LastHorizonMs > 0 { // The purge limit may need two steps to reach it.
 		ms = max(ms, lateAfter(t.FirstHorizonMs, keptMs, b.Config.MaxCompactionLagMs, keptMs, b.Config.MaxCompactionLagMs))
 	}
-	undeletedMs := lateAfter(b.firstMarkMs, keptMs)
+	undeletedMs := max(lateAfter(b.marks.unheld.firstMs, keptMs), lateAfter(b.marks.held.firstMs, keptMs, b.Config.MaxCompactionLagMs))
 	return max(ms, undeletedMs), undeletedMs > 0 && undeletedMs >= ms
 }

@@ -13,9 +13,9 @@ import (
 // Compaction returns what is on record about the partition's compaction.
 func (s Segments) Compaction() remotelog.CompactionState { return s.compaction }
 
-// dirtiedAt returns the state after a segment that no round has written was added at an offset, as by a repair. It may have values that
+// DirtiedAt returns the state after a segment that no round has written was added at an offset, as by a repair. It may have values that
 // rounds had removed, so the partition counts as clean only below that offset.
-func dirtiedAt(c remotelog.CompactionState, offset int64) remotelog.CompactionState {
+func DirtiedAt(c remotelog.CompactionState, offset int64) remotelog.CompactionState {
 	if offset >= c.CleanOffset {
 		return c
 	}
@@ -24,6 +24,7 @@ func dirtiedAt(c remotelog.CompactionState, offset int64) remotelog.CompactionSt
 	c.Settled.Offset = min(c.Settled.Offset, offset)
 	c.Settling = remotelog.CleanMark{}
 	c.HorizonsHold = false
+	c.Erasure = erasureDirtiedAt(c.Erasure, offset)
 	return c
 }
 
@@ -54,28 +55,6 @@ func RefusalOf(startOffset int64, stamp remotelog.Stamp, log *Log, purgedOffset 
 	return ""
 }
 
-// marks returns the first and the last time at which objects were marked for deletion that have offsets of a log below an end.
-// Without any, they are the largest and the least number.
-func (s Segments) marks(log *Log, end int64) (firstMs, lastMs int64) {
-	firstMs = math.MaxInt64
-	lastMs = math.MinInt64
-	note := func(startOffset, endOffset, ms int64) {
-		if startOffset < end && endOffset >= log.Start {
-			firstMs = min(firstMs, ms)
-			lastMs = max(lastMs, ms)
-		}
-	}
-	for e := range s.InState(remotelog.DeleteStarted) {
-		note(e.StartOffset, e.EndOffset, e.EventTimestampMs)
-	}
-	for _, x := range s.indexes {
-		if x.State == remotelog.DeleteStarted && x.Len() > 0 {
-			note(x.StartOffset, x.EndOffset, x.EventTimestampMs)
-		}
-	}
-	return firstMs, lastMs
-}
-
 // horizonsHold reports whether each reader that has seen a value has had delete.retention.ms to reach its tombstone.
 func horizonsHold(c remotelog.CompactionState, nowMs, deleteRetentionMs int64) bool {
 	return c.HorizonsHold || c.Settling.Ms > 0 && nowMs-c.Settling.Ms >= deleteRetentionMs
@@ -88,7 +67,7 @@ func horizonsHold(c remotelog.CompactionState, nowMs, deleteRetentionMs int64) b
 // reaches offset 1,000 at noon, Settling is (1,000, noon), and becomes the limit once all objects marked until noon are gone.
 func (s Segments) PurgeLimit(log *Log, nowMs, deleteRetentionMs int64) remotelog.CleanMark {
 	c := s.compaction
-	firstMarkMs, _ := s.marks(log, c.CleanOffset)
+	firstMarkMs := s.marksBelow(log, c.CleanOffset).all.firstMs
 	switch {
 	case !horizonsHold(c, nowMs, deleteRetentionMs):
 		return c.Settled
@@ -109,6 +88,8 @@ type RoundResult struct {
 	// Tombstones and KeylessRecords are what it has left below End.
 	Tombstones     remotelog.Tombstones
 	KeylessRecords int64
+	// FirstTombstone is at most the offset of the first tombstone that it has left, with a delete horizon or without.
+	FirstTombstone int64
 }
 
 // AfterRound returns the state to record when a round has made its last replacement.
@@ -119,14 +100,15 @@ func (s Segments) AfterRound(r RoundResult, log *Log, nowMs int64) remotelog.Com
 	c.Settled = r.Limit
 	c.Tombstones = r.Tombstones
 	c.KeylessRecords = r.KeylessRecords
+	c.Erasure.FreeOffset = min(r.End, r.FirstTombstone)
 	if c.CleanOffset < c.GoalOffset {
 		return c
 	}
 	c.RoundMs = r.BeganMs
-	if c.Settling.Offset <= c.Settled.Offset {
+	// While segments are held, the next step begins with the end of their generation.
+	if marks := s.marksBelow(log, c.CleanOffset); c.Settling.Offset <= c.Settled.Offset && marks.held.isEmpty() {
 		// A clock that has been set back must not make the marks of this round look like later ones.
-		_, lastMarkMs := s.marks(log, c.CleanOffset)
-		c.Settling = remotelog.CleanMark{Offset: c.CleanOffset, Ms: max(nowMs, lastMarkMs)}
+		c.Settling = remotelog.CleanMark{Offset: c.CleanOffset, Ms: max(nowMs, marks.all.lastMs)}
 	}
 	return c
 }

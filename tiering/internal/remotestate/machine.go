@@ -359,7 +359,7 @@ func (p *partition) commit(r remotelog.Record) {
 		p.noteChange(r.ID)
 		p.segments[r.ID] = EntryOf(r)
 		p.noteChange(r.ID)
-		p.compaction = dirtiedAt(p.compaction, r.StartOffset)
+		p.compaction = DirtiedAt(p.compaction, r.StartOffset)
 	case *remotelog.SegmentUpdate:
 		p.noteChange(r.ID)
 		p.update(r)
@@ -404,7 +404,7 @@ func (p *partition) change(c *remotelog.Change) {
 	p.changed = nil
 	for _, e := range c.Segments {
 		if _, known := p.segments[e.ID]; !known && e.State == remotelog.CopyFinished {
-			p.compaction = dirtiedAt(p.compaction, e.StartOffset)
+			p.compaction = DirtiedAt(p.compaction, e.StartOffset)
 		}
 	}
 	gone := make(map[uuid.UUID]bool, len(c.Dropped)+len(c.Indexes))

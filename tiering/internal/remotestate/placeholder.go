@@ -37,7 +37,7 @@ func PlaceholderOf(x *remotelog.Index, custom []byte) *remotelog.Segment {
 
 // Cover picks the candidates that hold records of a lost segment from an offset on, and returns the ranges that they leave.
 func Cover(lost *remotelog.Segment, from int64, candidates []Entry) (chain []Entry, left []Gap) {
-	log := &Log{Epochs: lost.LeaderEpochs, Start: max(from, lost.StartOffset), LocalStart: lost.EndOffset + 1, End: lost.EndOffset + 1}
+	log := logOf(lost, from)
 	var overlapping []Entry
 	for _, e := range candidates {
 		if e.EndOffset >= log.Start && e.StartOffset < log.End {
@@ -46,6 +46,11 @@ func Cover(lost *remotelog.Segment, from int64, candidates []Entry) (chain []Ent
 	}
 	line := LineageOf(SegmentsOf(overlapping), log)
 	return line.chain(), line.Lacks(log)
+}
+
+// logOf returns a log that has only a segment's offsets, from one on.
+func logOf(s *remotelog.Segment, from int64) *Log {
+	return &Log{Epochs: s.LeaderEpochs, Start: max(from, s.StartOffset), LocalStart: s.EndOffset + 1, End: s.EndOffset + 1}
 }
 
 // chain returns the segments of a lineage without indexes.

@@ -160,7 +160,7 @@ func (l *link) audited(p *partition, difference string, sourceStart int64, err e
 	case t.retentionWaits && hasOwnHistory:
 		l.fail(p, errRetentionWaits)
 	case t.tiered: // A new copy would reuse the leader epochs of its remote segments.
-		stop("The topic is tiered, and cannot be copied again in place. A resync replaces it with a mirror on the disks.")
+		stop("The topic is tiered, and cannot be copied again in place. A resync replaces it with a new copy.")
 	case p.recopyEnd > 0:
 		stop("A new copy was no better. Raise delete.retention.ms at the source above the time that a copy takes.")
 	default:

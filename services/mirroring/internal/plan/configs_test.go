@@ -29,7 +29,7 @@ func TestAnArchiveInheritsNoLimit(t *testing.T) {
 	}
 }
 
-func TestTheTieringOfACompactedTopicFollowsOnlyToATieredMirror(t *testing.T) {
+func TestTheTieringOfACompactedTopicDoesNotFollowToAMirrorOnDisks(t *testing.T) {
 	link := &mirror.Link{Tenants: mirror.Selection{Include: []string{".*"}}}
 	existing := Mirror{&metadata.Topic{Name: "t"}, &mirror.Topic{}}
 	for name, c := range map[string]struct {
@@ -37,7 +37,7 @@ func TestTheTieringOfACompactedTopicFollowsOnlyToATieredMirror(t *testing.T) {
 		tiered, policy string
 		follows        bool
 	}{
-		"a new mirror of a history": {Mirror{}, "false", "delete", true}, "a new mirror of a table": {Mirror{}, "false", "compact", false},
+		"a new mirror of a history": {Mirror{}, "false", "delete", true}, "a new mirror of a table": {Mirror{}, "false", "compact", true},
 		"a mirror on disks": {existing, "false", "compact", false}, "a reversed table": {existing, "true", "compact", true},
 	} {
 		own := map[string]string{"cleanup.policy": c.policy, remoteStorageEnable: "true", "local.retention.ms": "5"}

@@ -39,14 +39,14 @@ const remoteStorageEnable = string(configdef.RemoteStorageEnable)
 
 var tieringConfigs = []string{remoteStorageEnable, "local.retention.bytes", "local.retention.ms"}
 
-// AddTiering adds a topic's tiering to its configs, if that follows. That of a compacted topic follows only to a mirror that is tiered
-// already, as after a reversal. The mirror is zero for a new topic.
+// AddTiering adds a topic's tiering to its configs, if that follows. A compacted mirror that is on the disks stays there until the
+// operator tiers it. The mirror is zero for a new topic.
 func (m Mirror) AddTiering(image metadata.Reader, link *mirror.Link, configs map[string]string, source Described) {
 	if !link.CopiesTenants() || link.Configs[remoteStorageEnable] == "false" || source.Effective[remoteStorageEnable] != "true" {
 		return
 	}
-	isTiered := m.Local != nil && configdef.RemoteStorageEnable.In(image.Config(metadata.ResourceTopic, m.Local.Name))
-	if configdef.AsksForRemoteCompaction(source.Own) && !isTiered {
+	isOnDisks := m.Local != nil && !configdef.RemoteStorageEnable.In(image.Config(metadata.ResourceTopic, m.Local.Name))
+	if configdef.AsksForRemoteCompaction(source.Own) && isOnDisks {
 		return
 	}
 	for _, name := range tieringConfigs {
@@ -91,7 +91,7 @@ func Differences(link *mirror.Link, t SourceTopic, wanted map[string]string, hav
 		}
 	}
 	if t.IsTable() && !configdef.RemoteStorageEnable.In(have.Configs) {
-		why[remoteStorageEnable] = "the mirror of a compacted topic stays on the disks; it can be tiered once the mirror has ended"
+		why[remoteStorageEnable] = "the mirror of this compacted topic stays on the disks until you set it to true here"
 	}
 	return why
 }

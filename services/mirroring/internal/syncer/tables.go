@@ -8,8 +8,8 @@ import (
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
-// measureTables reads the sizes of the new topics that are compacted and tiered at the source. Their mirrors are on disks, so the
-// controller leaves out those that do not fit.
+// measureTables reads the sizes of the new topics that are compacted and tiered at the source. Their mirrors may have to be on
+// disks, and the controller then leaves out those that do not fit.
 func (f *topicFollower) measureTables(ctx context.Context, r *topicRound) {
 	tables := lists.Filter(r.fresh, func(name string) bool { return r.topics[name].IsTable() })
 	if len(tables) == 0 || f.link.Start() != mirror.Earliest { // A later start copies an unknown part.

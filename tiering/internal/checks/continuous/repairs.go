@@ -6,6 +6,7 @@ import (
 
 	"chancery.example/chancery.git/tiering/internal/checks/inspect"
 	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/passes"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -36,7 +37,7 @@ func (s *Checker) repairFindings(ctx context.Context, j check, found []inspect.F
 		}
 		done = append(done, f)
 	}
-	for i, outcome := range s.deps.Passes.Repair(ctx, j.Shard, lost, false) {
+	for i, outcome := range s.deps.Passes.Repair(ctx, j.Shard, lost, passes.Consent{}) {
 		switch f := ofSegments[i]; {
 		case outcome.Err == nil, outcome.Partly:
 			done = append(done, f)

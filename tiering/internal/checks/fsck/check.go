@@ -357,7 +357,7 @@ func (c *check) index(ctx context.Context, owned metashards.Shard, f *inspect.Fi
 func (c *check) isOverdue(ctx context.Context, e *remotestate.Entry) bool {
 	marked := time.UnixMilli(e.EventTimestampMs)
 	grace := saturate.Add(c.options.OlderThan, deleteAge)
-	if e.State != remotelog.DeleteStarted || c.began.Sub(marked) < grace {
+	if e.State != remotelog.DeleteStarted || remotestate.RoleOf(*e) == remotestate.Held || c.began.Sub(marked) < grace {
 		return false
 	}
 	// For a finished copy, the grace begins only when recovery points stop needing it. That time is not recorded. But points release

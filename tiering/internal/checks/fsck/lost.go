@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/rpc/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/metashards"
+	"chancery.example/chancery.git/tiering/internal/passes"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -34,7 +35,7 @@ func (c *check) repair(ctx context.Context, owned metashards.Shard, lost []lostS
 		}
 		// A placeholder's objects are orphans when they are put back, so they are adopted before any orphan is discarded.
 		mustAdopt := c.options.ForgetOrphans && remotestate.IsPlaceholder(l.entry.SizeBytes)
-		if _, mayForget := c.forgetFlag(l.Kind); mayForget || mustAdopt || c.options.Repair {
+		if _, mayForget := c.forgetFlag(l.Kind); mayForget || mustAdopt || c.options.Repair || c.options.AcceptOlder {
 			byMayForget[mayForget] = append(byMayForget[mayForget], l)
 		}
 	}
@@ -58,11 +59,13 @@ func (c *check) repairTogether(ctx context.Context, owned metashards.Shard, lost
 	for i, l := range lost {
 		entries[i] = l.entry
 	}
-	for i, outcome := range c.deps.Passes.Repair(ctx, owned, entries, mayForget) {
+	for i, outcome := range c.deps.Passes.Repair(ctx, owned, entries, passes.Consent{Forget: mayForget, AcceptOlder: c.options.AcceptOlder}) {
 		switch l := lost[i]; {
 		case errors.Is(outcome.Err, keeper.ErrNoReplica):
 			flag, _ := c.forgetFlag(l.Kind)
 			l.addDetail(fmt.Sprintf("%s; %s discards them", outcome.Err, flag))
+		case errors.Is(outcome.Err, keeper.ErrOnlyOlder):
+			l.addDetail(outcome.Err.Error())
 		case outcome.Err != nil:
 			c.failed(fmt.Errorf("repair segment %s of %s: %w", l.entry.ID, l.entry.Topic, outcome.Err))
 		default:

@@ -77,14 +77,19 @@ func (c *check) settle(ctx context.Context, j passes.Job, o objectstore.Object, 
 	}
 	d.Detail = decision.Reason
 	switch {
-	case decision.Fate == remotestate.Adopt && c.options.Repair:
+	case decision.Fate == remotestate.Adopt && (c.options.Repair || c.options.AcceptOlder):
 		// A round of compaction must not end between the evidence and the record.
-		adopt := func(pass *keeper.Pass, _ *keeper.Lag) error { return pass.AdoptOrphan(ctx, o) }
-		if err := c.deps.Passes.InPlaceOfPass(ctx, j, adopt); err != nil {
+		err := c.deps.Passes.InPlaceOfPass(ctx, j, func(pass *keeper.Pass, _ *keeper.Lag) (err error) {
+			pass.AcceptsOlder = c.options.AcceptOlder
+			d.Repaired, err = pass.AdoptOrphan(ctx, o)
 			return err
+		})
+		if d.Repaired {
+			d.Detail += "; adopted"
+		} else if err == nil {
+			d.Detail += "; another object was adopted for them"
 		}
-		d.Repaired = true
-		d.Detail += "; adopted"
+		return err
 	case decision.Fate == remotestate.Keep && c.options.ForgetOrphans:
 		d.Detail += "; --forget-orphans discards it"
 		return c.deleteOrphan(ctx, j.Shard, o, d)
@@ -137,6 +142,7 @@ func (c *check) judge(ctx context.Context, j passes.Job, o objectstore.Object) (
 	if err != nil {
 		return remotestate.OrphanDecision{}, err
 	}
+	pass.AcceptsOlder = c.options.AcceptOlder
 	decision, err := pass.JudgeOrphan(ctx, o)
 	if decision.Fate == remotestate.Delete && c.unsound[j.Partition] {
 		decision = remotestate.OrphanDecision{Reason: "it may hold the records of a segment that is missing or damaged"}
