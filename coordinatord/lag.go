@@ -33,6 +33,8 @@ const (
 	// lagMetricsAge is how long scrapes reuse a measurement.
 	lagMetricsAge    = 2 * time.Second
 	shareStateAskers = 16
+	// earliestTimestamp stands for the start of a log, as in ListOffsets.
+	earliestTimestamp = -2
 )
 
 func (s *Server) reports() *reportrpc.Sources {
@@ -95,7 +97,11 @@ func (s *Server) addShareOffsets(ctx context.Context, image metadata.Reader, gro
 	askers.SetLimit(shareStateAskers)
 	for i := range groups {
 		g := &groups[i]
-		g.ReadUncommitted = len(g.Shared) > 0 && !s.settings.node.ShareGroup(image.Config(metadata.ResourceGroup, g.Group)).ReadCommitted
+		if len(g.Shared) > 0 {
+			config := s.settings.node.ShareGroup(image.Config(metadata.ResourceGroup, g.Group))
+			g.ReadUncommitted = !config.ReadCommitted
+			g.FromEarliest = config.StartTimestamp(s.deps.Clock.Now()) == earliestTimestamp
+		}
 		image := metadata.ReadByGroup(image, g.Group)
 		var entries []sharestate.Entry
 		for _, p := range g.Shared {

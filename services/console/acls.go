@@ -108,6 +108,9 @@ func (r *request) postedRules() (rules []kafkaadmin.ACL, operations []kmsg.ACLOp
 	rule.ResourceType, errs[1] = kmsg.ParseACLResourceType(field("resource"))
 	rule.Pattern, errs[2] = kmsg.ParseACLResourcePatternType(field("pattern"))
 	if rule.ResourceType == kmsg.ACLResourceTypeCluster {
+		if rule.Pattern == kmsg.ACLResourcePatternTypePrefixed || !slices.Contains([]string{"", acl.Wildcard, acl.ClusterName}, field("name")) {
+			return nil, nil, badInput("An ACL on the cluster covers all of it, and has no name or prefix. Clear the name and choose literal, or choose another resource.")
+		}
 		rule.ResourceName = acl.ClusterName
 		rule.Pattern = kmsg.ACLResourcePatternTypeLiteral
 	}
@@ -182,7 +185,7 @@ func (r *request) saveRules(old []kafkaadmin.ACL) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	objection := r.admin.NameCheck(r.Context()).ACL(rules[0], rules...)
+	objection := r.admin.NameCheck(r.Context()).ACL(rules[0], rules...).InForm()
 	ofHosts := r.admin.CheckHosts(r.Context(), rules...)
 	if err := cmp.Or(objection.Refusal, ofHosts.Refusal); err != nil {
 		return nil, badInput("%v.", err)

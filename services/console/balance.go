@@ -37,8 +37,8 @@ func measures() []measure {
 	return []measure{
 		{"replicas", "Replicas", func(l balance.Load) float64 { return float64(l.Replicas) }, formatCount},
 		{"bytes", "Data", func(l balance.Load) float64 { return float64(l.Bytes) }, formatBytes},
-		{"leaders", "Leaders", func(l balance.Load) float64 { return float64(l.Leaders) }, formatCount},
-		{"traffic", "Traffic", func(l balance.Load) float64 { return l.LeaderBytesPerSec }, formatByteRate},
+		{"leaders", "Preferred leaders", func(l balance.Load) float64 { return float64(l.Leaders) }, formatCount},
+		{"traffic", "Traffic as preferred leader", func(l balance.Load) float64 { return l.LeaderBytesPerSec }, formatByteRate},
 	}
 }
 
@@ -137,7 +137,7 @@ func draw(status *balance.Status, m measure) picture {
 			NodeBalance: n, Tone: nodeTone(n.State), Value: value, Center: center, Left: center - p.BarWidth/2,
 			Kept: span{low, floorY - low}, Changed: span{high, low - high}, Gains: after < now, ShareY: y(n.Share), ValueY: min(high, y(n.Share)) - 7,
 			Description: fmt.Sprintf("Node %d, %s: %s now, %s after the planned moves, %s if all were even",
-				n.ID, n.State, m.format(m.of(n.Now)), m.format(m.of(n.After)), m.format(m.of(n.Share))),
+				n.ID, n.ShownState(), m.format(m.of(n.Now)), m.format(m.of(n.After)), m.format(m.of(n.Share))),
 		})
 		if n.Rack == "" {
 			continue

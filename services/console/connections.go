@@ -43,7 +43,7 @@ func connections(r *request) (*page, error) {
 
 // holder is the connections of one user from one host. An application that leaks clients often gives each an id of its own.
 type holder struct {
-	// Identity is that of one of them.
+	// Identity is that of the client id with the most of them.
 	report.Identity
 	Connections int
 	OtherIDs    bool
@@ -51,6 +51,7 @@ type holder struct {
 
 func mostConnections(all []report.Connection) []holder {
 	index := map[[2]string]int{}
+	byID := map[[3]string]int{}
 	var holders []holder
 	for _, c := range all {
 		key := [2]string{c.Principal, c.Host}
@@ -61,6 +62,11 @@ func mostConnections(all []report.Connection) []holder {
 		h := &holders[index[key]]
 		h.Connections++
 		h.OtherIDs = h.OtherIDs || c.ClientID != h.ClientID
+		own := [3]string{c.Principal, c.Host, c.ClientID}
+		byID[own]++
+		if byID[own] > byID[[3]string{h.Principal, h.Host, h.ClientID}] {
+			h.Identity = c.Identity
+		}
 	}
 	slices.SortStableFunc(holders, func(a, b holder) int { return cmp.Compare(b.Connections, a.Connections) })
 	return holders[:min(len(holders), maxHolders)]

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/units"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // This file has what the handlers of forms share. One handler serves both the GET that shows a form and the POST that sends it, and
@@ -150,11 +151,11 @@ func (r *request) multiline(name string) string {
 	return strings.ReplaceAll(r.FormValue(name), "\r\n", "\n")
 }
 
-// pairs parses lines of name=value.
+// pairs parses lines of name=value. The spaces around a name or a value are no part of it.
 func pairs(label, text string) (out []kgo.RecordHeader, err error) {
 	for i, line := range strings.Split(text, "\n") {
 		if name, value, ok := strings.Cut(line, "="); ok {
-			out = append(out, kgo.RecordHeader{Key: strings.TrimSpace(name), Value: []byte(value)})
+			out = append(out, kgo.RecordHeader{Key: strings.TrimSpace(name), Value: []byte(strings.TrimSpace(value))})
 		} else if strings.TrimSpace(line) != "" {
 			return nil, badInput("%s, line %d: expected name=value, not %.40q.", label, i+1, line)
 		}
@@ -167,6 +168,11 @@ func (r *request) postedSettings(keys ...string) ([]kgo.RecordHeader, error) {
 	settings, err := pairs("Further settings", r.multiline("configs"))
 	if err != nil {
 		return nil, err
+	}
+	for i, s := range settings {
+		if slices.ContainsFunc(settings[:i], func(earlier kgo.RecordHeader) bool { return earlier.Key == s.Key }) {
+			return nil, badInput("The setting %.200s is twice under Further settings. Remove one of them.", s.Key)
+		}
 	}
 	for _, key := range keys {
 		value := strings.TrimSpace(r.PostFormValue(key))
@@ -181,8 +187,13 @@ func (r *request) postedSettings(keys ...string) ([]kgo.RecordHeader, error) {
 	return settings, errors.Join(lists.Map(settings, func(s kgo.RecordHeader) error { return checkHasUnit(s.Key, string(s.Value)) })...)
 }
 
-// checkHasUnit refuses a retention that is a bare number.
+// checkHasUnit refuses a retention, or a tenant's limit on bytes, that is a bare number.
 func checkHasUnit(key, text string) error {
+	if l, isLimit := tenant.LimitOf(key); isLimit && l.Definition().Unit.IsSize() {
+		if n, isBare := units.Count(strings.TrimSuffix(strings.TrimSpace(text), "/s")); isBare && n > 0 {
+			return badInput("The limit %s needs a unit, because %.40q alone would mean bytes. Type a size such as 100GiB or 10MiB, or unlimited.", key, text)
+		}
+	}
 	if !units.LacksUnit(key, text) {
 		return nil
 	}

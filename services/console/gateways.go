@@ -43,16 +43,23 @@ func plotGateways(all []report.Gateway, now time.Time) []*plot {
 		return nil
 	}
 	names := lists.Map(all, func(g report.Gateway) string { return g.Name })
+	// A value that is NaN leaves a gap in its line.
 	each := func(title, unit string, valueOf func(*report.GatewayLoad) float64) *plot {
 		p := newPlot(title, unit, names...)
 		p.LegendBelow = true
+		set := func(t time.Time, line int, l *report.GatewayLoad) {
+			p.include(t)
+			if value := valueOf(l); !math.IsNaN(value) {
+				*p.at(t, line) = value
+			}
+		}
 		for line, g := range all {
 			for _, s := range g.History {
 				if s.Time.Before(now) { // Another host's clock may be ahead.
-					*p.at(s.Time, line) = valueOf(&s.GatewayLoad)
+					set(s.Time, line, &s.GatewayLoad)
 				}
 			}
-			*p.at(now, line) = valueOf(g.GatewayLoad)
+			set(now, line, g.GatewayLoad)
 		}
 		return p
 	}
@@ -61,11 +68,19 @@ func plotGateways(all []report.Gateway, now time.Time) []*plot {
 		each("Connections", "", func(l *report.GatewayLoad) float64 { return float64(l.Connections) }),
 		each("Traffic in", "bytes", func(l *report.GatewayLoad) float64 { return l.BytesInPerSecond }),
 		each("Traffic out", "bytes", func(l *report.GatewayLoad) float64 { return l.BytesOutPerSecond }),
-		each("Produce latency, p99", "ms", func(l *report.GatewayLoad) float64 { return 1000 * l.ProduceP99Seconds }),
+		each("Produce latency, p99", "ms", produceP99Ms),
 		each("Errors in responses", "/s", errorRate),
 		each("Requests", "/s", func(l *report.GatewayLoad) float64 { return l.RequestsPerSecond }),
 		each("Memory", "size", func(l *report.GatewayLoad) float64 { return float64(l.MemoryBytes) }),
 	}
+}
+
+// produceP99Ms is NaN for a time without Produce requests.
+func produceP99Ms(l *report.GatewayLoad) float64 {
+	if l.ProduceP99Seconds == 0 {
+		return math.NaN()
+	}
+	return 1000 * l.ProduceP99Seconds
 }
 
 func errorRate(l *report.GatewayLoad) (sum float64) {

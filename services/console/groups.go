@@ -11,7 +11,7 @@ import (
 )
 
 func groups(r *request) (*page, error) {
-	result, err := report.Lag.Get(r.Context(), r.kafka, report.LagQuery{Topics: r.Form["topic"]})
+	result, err := report.Lag.Get(r.Context(), r.kafka, report.LagQuery{Topics: r.Form["topic"], NotBegun: true})
 	if err != nil {
 		return nil, err
 	}
@@ -20,7 +20,7 @@ func groups(r *request) (*page, error) {
 	rows := matching(r, result.Rows, func(g row) string { return g.Group + " " + g.State })
 	byName := byShownName(r, func(g row) string { return g.Group })
 	slices.SortFunc(rows, func(a, b row) int {
-		if lag := cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(b.Records, a.Records)); lag != 0 {
+		if lag := cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(b.Records, a.Records), cmp.Compare(b.NotBegunRecords, a.NotBegunRecords)); lag != 0 {
 			return lag
 		}
 		return byName(a, b)

@@ -69,6 +69,7 @@ func (r *request) loginForm(problem error) *page {
 		"Passwords":    slices.ContainsFunc(r.site.kafka.Mechanisms(), func(m string) bool { return m != "OAUTHBEARER" }),
 		"Tokens":       r.site.takesTokens(),
 		"SingleSignOn": r.hasSingleSignOn(),
+		"ForTenants":   r.site.kafka.ForTenants(),
 	}}
 }
 

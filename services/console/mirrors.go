@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 
+	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -85,7 +86,7 @@ func mirrorPartitions(r *request) (*page, error) {
 	type row = *report.Copy
 	rows := lists.Map(m.Copies, func(c report.Copy) row { return &c })
 	table := paginate(r, rows, orders[row]{"lag": by(row.CurrentLag)})
-	data := fields{"Mirror": m, "Missing": missing, "Table": table, "May": r.topicRights(m.Name)}
+	data := fields{"Mirror": m, "Missing": missing, "Table": table, "Stops": diagnose.Stops(m), "May": r.topicRights(m.Name)}
 	if m.WithTenant {
 		data["Owner"] = r.admin.TenantOf(r.Context(), tenant.PrefixOf(m.Name))
 	}

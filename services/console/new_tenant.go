@@ -34,8 +34,12 @@ func createTenant(r *request) (*page, error) {
 			return nil, err
 		}
 		name := strings.TrimSpace(r.PostFormValue("name"))
+		user := strings.TrimSpace(r.PostFormValue("user"))
+		if err := kafkaadmin.CheckNewUser(user); err != nil && user != "" {
+			return nil, badInput("%v.", err)
+		}
 		plan, err := onboard.Prepare(r.Context(), r.admin, onboard.Request{
-			Tenant: name, User: strings.TrimSpace(r.PostFormValue("user")),
+			Tenant: name, User: user,
 			Listener: r.PostFormValue("listener"), Configs: configs, OnlyNew: r.PostFormValue(unfinishedField) != name,
 		})
 		if errors.Is(err, onboard.ErrExists) {
@@ -73,7 +77,7 @@ func (r *request) tenantConfigs() (_ url.Values, readings []string, _ error) {
 	}
 	configs := url.Values{}
 	for _, setting := range settings {
-		value, err := kafkaadmin.PlainTenantValue(setting.Key, strings.TrimSpace(string(setting.Value)))
+		value, err := kafkaadmin.PlainTenantValue(setting.Key, string(setting.Value))
 		if err != nil {
 			return nil, nil, badInput("Invalid setting %v.", err)
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 )
 
@@ -26,5 +27,13 @@ func TestPlotsJoinInstances(t *testing.T) {
 		if got := strings.Join(p.Lines, ",") + " " + columns; err != nil || got != want {
 			t.Errorf("%s: got %s and %v, want %s", p.Title, got, err, want)
 		}
+	}
+}
+
+func TestAGatewayWithoutTrafficHasNoLatency(t *testing.T) {
+	idle := report.Gateway{Name: "a", GatewayLoad: &report.GatewayLoad{}}
+	p, _ := lists.Find(plotGateways([]report.Gateway{idle}, time.Unix(10, 0)), func(p *plot) bool { return p.Unit == "ms" })
+	if got, err := p.Columns(); err != nil || got != "[[10],[null]]" {
+		t.Errorf("got %s and %v, want a gap", got, err)
 	}
 }

@@ -15,9 +15,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-// defaultEntity is how a form names the default user, client id or address.
-const defaultEntity = "<default>"
-
 func entityParts() []string { return []string{"user", "client-id", "ip"} }
 
 // editQuotaPath names a quota in an address, since quotas have no ids.
@@ -67,7 +64,7 @@ func (r *request) quotaFields(q kafkaadmin.Quota) (url.Values, error) {
 		name, isSet := q.Entity[part]
 		form.Set(part, "")
 		if isSet && name == nil {
-			form.Set(part, defaultEntity)
+			form.Set(part, kafkaadmin.DefaultEntity)
 		}
 		if name == nil {
 			continue
@@ -92,14 +89,18 @@ func (r *request) quotaFields(q kafkaadmin.Quota) (url.Values, error) {
 func (r *request) postedEntity() (kafkaadmin.QuotaEntity, error) {
 	entity := kafkaadmin.QuotaEntity{}
 	for _, part := range entityParts() {
-		if name := r.PostFormValue(part); name == defaultEntity {
+		name := r.PostFormValue(part)
+		if owner := tenantname.TenantIn(name); owner != "" && name == tenant.LoginName(owner, kafkaadmin.DefaultEntity) {
+			name = tenant.LoginName(owner, acl.Wildcard) // That is the tenant's default.
+		}
+		if name == kafkaadmin.DefaultEntity {
 			entity[part] = nil
 		} else if name != "" {
 			entity[part] = &name
 		}
 	}
 	if len(entity) == 0 {
-		return nil, badInput("Name a user, a client id or an address, or %s for each of them.", defaultEntity)
+		return nil, badInput("Name a user, a client id or an address, or %s for each of them.", kafkaadmin.DefaultEntity)
 	}
 	entity, err := entity.Resolved(r.resolve)
 	return entity, asBadInput(err)
@@ -121,7 +122,7 @@ func (r *request) saveQuota(opened *kafkaadmin.Quota) (*page, error) {
 	if err != nil {
 		return nil, badInput("The limit %v.", err)
 	}
-	objection := r.admin.NameCheck(r.Context()).Quota(entity)
+	objection := r.admin.CheckQuota(r.Context(), entity).InForm()
 	if objection.Refusal != nil {
 		return nil, badInput("%v.", objection.Refusal)
 	}

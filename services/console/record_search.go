@@ -2,10 +2,12 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -17,7 +19,7 @@ func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	// A relative time such as -10m is replaced by the moment that it means. So the search's pages, its export and its address have one range,
 	// also later and for whoever gets the address.
 	from := kafkaadmin.FixedPosition(r.FormValue("from"), r.now)
-	to := kafkaadmin.FixedPosition(r.FormValue("to"), r.now)
+	to := kafkaadmin.EndOfMoment(from, kafkaadmin.FixedPosition(r.FormValue("to"), r.now), r.now.UTC())
 	if from != r.FormValue("from") || to != r.FormValue("to") {
 		return &page{redirect: r.with("from", from, "to", to)}, nil
 	}
@@ -59,6 +61,9 @@ func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 		p.Problem = errInverted()
 	}
 	p.Data["Found"] = found
+	if p.Problem == nil && !following && len(found.Rest) == 0 {
+		p.Data["Late"] = r.lateSearch(t, q)
+	}
 	p.Data["Rows"] = lists.Map(found.Records, func(match *browse.Record) record {
 		row := newRecord(r.Context(), match, inList())
 		row.Fields = columns.read(r.Context(), match)
@@ -68,6 +73,33 @@ func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	p.Data["Unmerged"] = partitionList(found.Unmerged)
 	p.Data["Exports"] = r.exports(t, q, columns.Paths, found)
 	return p, nil
+}
+
+// lateSearch returns the address of a search for all records in a range of times, or "" if this one cannot have missed any. A range ends
+// at the first record from To on, because to read further takes as long as the log is. But a later record may have an earlier time.
+func (r *request) lateSearch(t *kafkaadmin.Topic, q browse.Query) string {
+	to, endsAtTime := q.To.Time()
+	if !endsAtTime {
+		return ""
+	}
+	partitions, _ := kafkaadmin.Selection{Topic: t.Name, Partitions: q.Partitions}.Of(t.Partitions) // The search has checked them.
+	ctx, cancel := context.WithTimeout(r.Context(), sideTimeout)
+	defer cancel()
+	rest, err := r.admin.Stretches(ctx, partitions, q.To, kafkaadmin.Position{}, q.Isolation())
+	if err == nil && !slices.ContainsFunc(rest, func(s kafkaadmin.Stretch) bool { return s.To-s.From > 1 }) { // The first is not before To.
+		return ""
+	}
+	compared := func(operator string, at time.Time) string {
+		return fmt.Sprintf("record.timestamp %s timestamp(%q)", operator, at.UTC().Format(time.RFC3339Nano))
+	}
+	conditions := []string{compared("<", to)}
+	if from, beginsAtTime := q.From.Time(); beginsAtTime {
+		conditions = slices.Insert(conditions, 0, compared(">=", from))
+	}
+	if filter := strings.TrimSpace(r.FormValue("filter")); filter != "" {
+		conditions = append(conditions, "("+filter+")")
+	}
+	return r.with("filter", strings.Join(conditions, " && "), "to", "", "cursor", "")
 }
 
 func errInverted() error {

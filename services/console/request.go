@@ -163,13 +163,13 @@ func (r *request) inSlot(s *ratelimit.Slots, owner string, handle func(*request)
 }
 
 // newClient returns a client that reaches every broker through this gateway, whatever address the metadata has for it.
-func (r *request) newClient(options ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append(options,
+func (r *request) newClient() (*kgo.Client, error) {
+	return kgo.NewClient(
 		kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
 			return r.site.kafka.Dial(r.origin, r.principal, r.groups)
 		}),
 		kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.RetryTimeout(retryTimeout), kgo.MaxDecompressBatchBytes(maxBatchBytes),
-	)...)
+	)
 }
 
 func (c *Console) originOf(req *http.Request) listener.Origin {

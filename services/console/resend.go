@@ -19,6 +19,9 @@ func resendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 	if r.console.records != recordsAll {
 		return nil, errValuesHidden()
 	}
+	if err := r.pin("topic "+r.shown(t.Name), t.ID); err != nil {
+		return nil, err
+	}
 	found, err := r.recordInPath(browse.Decoders{})
 	if err != nil {
 		return nil, err
@@ -51,7 +54,7 @@ func resendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 		if err := r.checkFit(form, target, sent, r.schemaMisfits(t.Name, sent)...); err != nil {
 			return nil, err
 		}
-		err = r.produce(sent, true)
+		err = r.admin.ProduceOne(r.Context(), sent)
 		next := shown.Path
 		if err == nil && r.topicRights(sent.Topic).Read {
 			next = recordPath(sent)

@@ -12,8 +12,8 @@ import (
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
 
-// This file has the page that resets a group's offsets: a preview, the change, and its undo. The forms carry the offsets to write and
-// those that they replace. So the undo works on any gateway, and sending a form twice cannot overwrite the offsets that the undo
+// This file has the page that resets a group's offsets: a preview, the change, and its undo. The forms carry the plan that they have
+// shown, with the offsets to write and those that they replace. So the undo works on any gateway, and sending a form twice cannot overwrite the offsets that the undo
 // restores.
 
 // resetRoute is the address of all those forms.
@@ -28,7 +28,10 @@ func (r *request) resetPage() (name string, p *page) {
 func previewReset(r *request) (*page, error) {
 	name, p := r.resetPage()
 	if previous, ok := r.lastUndo(name); ok && r.Form.Has("back") {
-		plan, err := r.admin.PlanRestore(r.Context(), previous)
+		plan, err := r.admin.PlanRestore(r.Context(), previous.Offsets)
+		if topic := plan.Recreated(previous.TopicIDs); topic != "" {
+			err = r.errRecreated(topic)
+		}
 		return r.showPreview(p, plan, err)
 	}
 	if r.FormValue("to") == "" {
@@ -68,44 +71,39 @@ func (r *request) showPreview(p *page, plan kafkaadmin.ResetPlan, err error) (*p
 		p.Data["Refused"] = true
 	}
 	p.Data["Idle"] = plan.Idle()
-	return p, r.showPlan(p, plan)
+	return r.showPlan(p, plan), nil
 }
 
 // showPlan puts a plan on the page. Its offsets are pinned, so that what is applied is what was previewed even though "end" and "-1h" move.
-func (r *request) showPlan(p *page, plan kafkaadmin.ResetPlan) error {
+func (r *request) showPlan(p *page, plan kafkaadmin.ResetPlan) *page {
 	var total kafkaadmin.OffsetChange
 	for _, c := range plan.Changes {
 		total.Replayed += c.Replayed
 		total.Skipped += c.Skipped
+		total.AtMost = total.AtMost || c.AtMost
 	}
-	offsets, err := json.Marshal(plan.Targets())
-	if err != nil {
-		return err
-	}
-	previous, err := json.Marshal(plan.Saved())
 	p.Data["Plan"] = plan
 	p.Data["Total"] = total
-	p.Data["Targets"] = string(offsets)
-	p.Data["Previous"] = string(previous)
 	p.Data["Table"] = paginate(r, plan.Changes, nil)
-	return err
+	return p
 }
 
 // postedPlan returns the plan that the form has shown.
 func (r *request) postedPlan(name string) (kafkaadmin.ResetPlan, error) {
-	var previous, targets kafkaadmin.SavedOffsets
-	if json.Unmarshal([]byte(r.PostFormValue("previous")), &previous) == nil && json.Unmarshal([]byte(r.PostFormValue("targets")), &targets) == nil {
-		previous.Group = name
-		if plan, ok := kafkaadmin.PlanBetween(previous, targets); ok {
-			return plan, nil
-		}
+	plan, ok := kafkaadmin.UnpackPlan(name, r.PostFormValue("plan"))
+	if !ok {
+		return plan, badInput("The form has no valid offsets. Preview the reset again.")
 	}
-	return kafkaadmin.ResetPlan{}, badInput("The form has no valid offsets. Preview the reset again.")
+	return plan, nil
 }
 
 func (r *request) showApplied(p *page, shown kafkaadmin.ResetPlan) (*page, error) {
 	p.Data["Applied"] = true
-	return p, r.showPlan(p, shown)
+	return r.showPlan(p, shown), nil
+}
+
+func (r *request) errRecreated(topic string) error {
+	return refuse(http.StatusConflict, "Nothing was changed: topic %s was deleted and created again, so those offsets mean other records now.", r.shown(topic))
 }
 
 // repeatedReset answers a reset that was sent before. The page still offers to go back to the offsets that the first one has replaced.
@@ -139,26 +137,29 @@ func applyReset(r *request) (*page, error) {
 	case err != nil:
 		return nil, err
 	case r.PostForm.Has("download"):
-		return &page{fileName: "offsets.json", file: []byte(r.PostFormValue("previous"))}, nil
+		file, err := json.Marshal(shown.Saved())
+		return &page{fileName: "offsets.json", file: file}, err
 	case r.PostForm.Has("undo"):
 		return r.undoReset(p, shown)
 	}
 	plan, err := r.admin.PlanRestore(r.Context(), shown.Targets())
-	switch {
+	switch topic := plan.Recreated(shown.TopicIDs()); {
 	case err != nil:
 		return nil, err
+	case topic != "":
+		return r.showPreview(p, plan, r.errRecreated(topic))
 	case plan.Idle() && !shown.Idle():
 		return r.repeatedReset("The group has these offsets already, so nothing was changed.")
 	case plan.Idle():
 		return r.unchanged(groupPath(name))
-	case !slices.EqualFunc(plan.Changes, shown.Changes, kafkaadmin.OffsetChange.SameOffsets):
+	case !plan.Repeats(shown):
 		p.Problem = refuse(http.StatusConflict, "Nothing was changed, because the group or its topics have changed since the preview. This is the new preview.")
 		return r.showPreview(p, plan, nil)
 	case plan.Blocked() != nil:
 		p.Problem = plan.Blocked()
 		return r.showPreview(p, plan, nil)
 	}
-	r.keepUndo(plan.Saved())
+	r.keepUndo(plan)
 	applied, err := r.done(r.admin.ApplyReset(r.Context(), plan), "", "Reset the offsets of %s in %s.", r.shown(name), plural(len(plan.Changes), "partition"))
 	if err != nil { // Some partitions may have their new offsets.
 		p.Problem = err
@@ -169,12 +170,22 @@ func applyReset(r *request) (*page, error) {
 	return r.showApplied(p, plan)
 }
 
+// undoReset makes the checks of applyReset: the topics must be the same, and the group must stand where the reset has left it.
 func (r *request) undoReset(p *page, shown kafkaadmin.ResetPlan) (*page, error) {
 	plan, err := r.admin.PlanRestore(r.Context(), shown.Saved())
-	if err == nil && plan.Idle() {
+	switch topic := plan.Recreated(shown.TopicIDs()); {
+	case err != nil:
+	case shown.Irreversible() != "":
+		err = refuse(http.StatusConflict, "Nothing was changed. %s", shown.Irreversible())
+	case topic != "":
+		return r.showPreview(p, plan, r.errRecreated(topic))
+	case plan.Idle():
 		return r.unchanged(groupPath(shown.Group))
-	}
-	if err == nil {
+	case !plan.Undoes(shown):
+		p.Problem = refuse(http.StatusConflict, "Nothing was changed, because the group has moved on or was deleted since the reset. "+
+			"This is the preview of a return to the previous offsets.")
+		return r.showPreview(p, plan, nil)
+	default:
 		err = r.admin.ApplyReset(r.Context(), plan)
 	}
 	if err != nil {
@@ -196,24 +207,25 @@ func (r *request) undoReset(p *page, shown kafkaadmin.ResetPlan) (*page, error) 
 type undo struct {
 	Principal string
 	Offsets   kafkaadmin.SavedOffsets
+	TopicIDs  map[string]string
 }
 
 // maxUndoBytes keeps the headers within what proxies take. It is enough for about 200 partitions.
 const maxUndoBytes = 1400
 
-func (r *request) keepUndo(previous kafkaadmin.SavedOffsets) {
+func (r *request) keepUndo(plan kafkaadmin.ResetPlan) {
 	var packed bytes.Buffer
 	w, _ := flate.NewWriter(&packed, flate.BestCompression) // The level is valid.
-	if json.NewEncoder(w).Encode(undo{r.principal, previous}) != nil || w.Close() != nil || packed.Len() > maxUndoBytes {
+	err := json.NewEncoder(w).Encode(undo{r.principal, plan.Saved(), plan.TopicIDs()})
+	if err != nil || w.Close() != nil || packed.Len() > maxUndoBytes || plan.Irreversible() != "" {
 		r.clearCookie(undoCookie)
 		return
 	}
 	_ = r.setCookie(undoCookie, packed.Bytes(), submissionLifetime) // Bytes can always be sealed.
 }
 
-func (r *request) lastUndo(group string) (_ kafkaadmin.SavedOffsets, ok bool) {
+func (r *request) lastUndo(group string) (last undo, ok bool) {
 	var packed []byte
-	var last undo
 	ok = r.readCookie(undoCookie, &packed) && json.NewDecoder(flate.NewReader(bytes.NewReader(packed))).Decode(&last) == nil
-	return last.Offsets, ok && last.Principal == r.principal && last.Offsets.Group == group
+	return last, ok && last.TopicIDs != nil && last.Principal == r.principal && last.Offsets.Group == group
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/replay"
+	"chancery.example/chancery.git/services/base/lists"
 )
 
 // sendRecord is the form that writes one record to a topic.
@@ -57,7 +59,10 @@ func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 		if err := r.checkFit(form, topic, sent, known...); err != nil {
 			return nil, err
 		}
-		err = r.produce(sent, placed)
+		if !placed {
+			sent.Partition = anyPartition(t, sent.Key)
+		}
+		err = r.admin.ProduceOne(r.Context(), sent)
 		next := topicPath(t.Name)
 		if may.Read && r.console.records != recordsNone {
 			next += "/records"
@@ -133,19 +138,16 @@ func (r *request) checkFit(form *page, topic *replay.Destination, record *kgo.Re
 	return refuse(http.StatusConflict, "Nothing was sent.%s", text.String())
 }
 
-// produce writes a record as the user: to its own partition if placed is set, or else to that of its key.
-func (r *request) produce(sent *kgo.Record, placed bool) error {
-	// Without idempotence: a producer id for each record would stay in the partition's state for a day.
-	options := []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(2 * maxBatchBytes)}
-	if placed {
-		options = append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+// anyPartition returns the partition in which Java's producer puts a key. A record without one goes to any that has a leader.
+func anyPartition(t *kafkaadmin.Topic, key []byte) int32 {
+	if key != nil {
+		return replay.Java.Of(key, t.PartitionCount)
 	}
-	producer, err := r.newClient(options...)
-	if err != nil {
-		return err
+	online := lists.Filter(t.Partitions, func(p kafkaadmin.Partition) bool { return p.Leader >= 0 })
+	if len(online) == 0 {
+		return 0
 	}
-	defer producer.Close()
-	return producer.ProduceSync(r.Context(), sent).FirstErr()
+	return online[rand.N(len(online))].Partition
 }
 
 func decodeField(name, text, format string) (data []byte, err error) {

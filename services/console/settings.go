@@ -42,7 +42,11 @@ func (s setting) Editable() bool {
 		return !s.ReadOnly
 	}
 	d := configdef.Lookup(configdef.BrokerResource, s.Name)
-	return d != nil && d.Name == s.Name && d.Mode == configdef.ClusterWide
+	return d != nil && d.Name == s.Name && isClusterWide(d)
+}
+
+func isClusterWide(d *configdef.Def) bool {
+	return d.Mode == configdef.ClusterWide || d.Mode == configdef.DynamicOnly && d.Own
 }
 
 // OtherReaders names the other services that take this setting from files of their own. The value here is the storage nodes'.
@@ -80,7 +84,7 @@ func (r *request) configsOf(owner kafkaadmin.Resource) ([]kafkaadmin.Config, err
 	}
 	for _, d := range configdef.All(configdef.TopicResource) {
 		if _, isSet := described[d.Name]; d.Own && !isSet && len(d.Synonyms) == 0 {
-			configs = append(configs, kafkaadmin.Config{Name: d.Name, Value: &d.Default, Default: &d.Default, Source: kafkaadmin.DefaultSource})
+			configs = append(configs, defaultConfig(&d))
 		}
 	}
 	return configs, nil
@@ -91,21 +95,69 @@ func topicSettings(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	configs, err := r.configsOf(owner)
 	rows := lists.Map(configs, func(c kafkaadmin.Config) setting { return setting{Config: c, Owner: owner} })
 	p.Data["Table"] = r.settingsTable(rows)
+	p.Data["OnlyCompacted"] = kafkaadmin.Values(configs)["cleanup.policy"] == "compact"
 	p.Problem = err
 	return p, nil
 }
 
-func clusterSettings(r *request) (*page, error) {
+// allSettings returns the settings of the storage nodes and of the cluster. With an error, it has those that have arrived.
+func (r *request) allSettings() ([]setting, error) {
 	ids, err := r.admin.LiveNodes(r.Context())
 	if err != nil {
 		return nil, err
 	}
-	configs, err := r.admin.ConfigsOf(r.Context(), kafkaadmin.NodeResource, ids)
-	if deniedOn(err) != "" {
+	ofNodes, nodesErr := r.admin.ConfigsOf(r.Context(), kafkaadmin.NodeResource, ids)
+	ofCluster, clusterErr := r.admin.ClusterConfigs(r.Context())
+	return withClusterSettings(mergeSettings(ids, ofNodes), ofCluster), cmp.Or(nodesErr, clusterErr)
+}
+
+// withClusterSettings adds what no node describes: a value of the cluster that all nodes override, and the keys that Kafka lacks while
+// they have their defaults.
+func withClusterSettings(rows []setting, ofCluster []kafkaadmin.ClusterConfig) []setting {
+	owner := kafkaadmin.Resource{Kind: kafkaadmin.ClusterResource}
+	listed := map[string]bool{}
+	dynamic := map[string]bool{}
+	for _, s := range rows {
+		listed[s.Name] = listed[s.Name] || s.Owner == owner
+		dynamic[s.Name] = dynamic[s.Name] || s.Source == kafkaadmin.ClusterResource
+	}
+	for _, c := range ofCluster {
+		if !listed[c.Name] || c.Source == kafkaadmin.ClusterResource && !dynamic[c.Name] {
+			rows = append(rows, setting{Config: c.Config, Owner: owner})
+			listed[c.Name] = true
+		}
+	}
+	for _, d := range configdef.All(configdef.BrokerResource) {
+		if d.Own && isClusterWide(&d) && !listed[d.Name] {
+			rows = append(rows, setting{Config: defaultConfig(&d), Owner: owner})
+		}
+	}
+	return rows
+}
+
+func defaultConfig(d *configdef.Def) kafkaadmin.Config {
+	return kafkaadmin.Config{Name: d.Name, Value: &d.Default, Default: &d.Default, Source: kafkaadmin.DefaultSource}
+}
+
+// currentConfig returns the value that an owner has or inherits. It has only a name if that is not known.
+func (r *request) currentConfig(owner kafkaadmin.Resource, key string) (kafkaadmin.Config, error) {
+	configs, err := r.configsOf(owner)
+	current, found := lists.Find(configs, func(c kafkaadmin.Config) bool { return c.Name == key })
+	if err == nil && !found && owner.Kind == kafkaadmin.ClusterResource { // The cluster describes only what a command has set.
+		rows, _ := r.allSettings() // The form works without a value to begin with.
+		row, _ := lists.Find(rows, func(s setting) bool { return s.Name == key && s.Owner == owner && s.Nodes == nil })
+		current = row.Config
+	}
+	current.Name = key
+	return current, err
+}
+
+func clusterSettings(r *request) (*page, error) {
+	rows, err := r.allSettings()
+	if deniedOn(err) != "" || rows == nil {
 		return nil, err
 	}
-	rows := mergeSettings(ids, configs)
-	if r.FormValue("all") == "" {
+	if r.FormValue("all") == "" && r.search() == "" {
 		rows = slices.DeleteFunc(rows, func(s setting) bool { return s.Source == kafkaadmin.DefaultSource })
 	}
 	data := fields{"Table": r.settingsTable(rows), "Err": err, "May": r.clusterRights()}
@@ -156,12 +208,10 @@ func editSetting(r *request) (*page, error) {
 	default:
 		return nil, badInput("The kind must be topic, node or cluster, not %.40q.", owner.Kind)
 	}
-	configs, err := r.configsOf(owner)
+	current, err := r.currentConfig(owner, key)
 	if err != nil {
 		return nil, err
 	}
-	current, _ := lists.Find(configs, func(c kafkaadmin.Config) bool { return c.Name == key })
-	current.Name = key
 	if owner.Kind == kafkaadmin.TopicResource {
 		if err := r.pinTopic(owner.Name); err != nil {
 			return nil, err

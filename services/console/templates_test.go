@@ -66,7 +66,7 @@ func TestRareRows(t *testing.T) {
 		{"tiering", "≥ 3 KiB", tiers(report.TierState{RemoteBytes: 3072}, report.TierState{RemoteBytes: -1})},
 		{"nodes", "offline", fields{"Disks": fields{"Value": []kafkaadmin.LogDir{{Error: "I/O error"}}}}},
 		{"tenant", "3 KiB", fields{"Row": tenantRow{}, "Bill": reported(report.BillLine{BytesIn: 3072})}},
-		{"transactions", "/0/7\">Abort", fields{"Open": reported(report.OpenTransaction{StartOffset: 7, Late: true})}},
+		{"transactions", "/0/7\">Abort", fields{"Open": reported(kafkaadmin.Blocker{OpenTransaction: report.OpenTransaction{StartOffset: 7, Late: true}})}},
 		{"groups", "<mark>␣</mark>a b<mark>\\n</mark><mark>␣</mark></a>", listing(" a b\n ")},
 		{"groups", "é…" + strings.Repeat("é", 17) + "7</a>", listing(strings.Repeat("é", 100) + "7")},
 		{"groups", "cannot be listed", fields{"Result": report.Result[report.GroupLag]{Gaps: report.Gaps{Missing: []string{"down"}}}, "Table": paginate[report.GroupLag](r, nil, nil)}},

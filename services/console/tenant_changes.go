@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/units"
 	"chancery.example/chancery.git/services/extensions/report"
+	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
@@ -59,7 +60,7 @@ type limitField struct {
 	Value, Was, Placeholder string
 }
 
-// editLimits is the form for a tenant's limits. It sends only the fields that the user has edited, and so keeps what somebody else has
+// editLimits is the form for a tenant's limits and pools. It sends only the fields that the user has edited, and so keeps what somebody else has
 // changed meanwhile.
 func editLimits(r *request, t report.Tenant) (*page, error) {
 	usage, err := report.TenantUsage.Get(r.Context(), r.kafka, report.UsageQuery{TenantName: t.Name})
@@ -80,12 +81,16 @@ func editLimits(r *request, t report.Tenant) (*page, error) {
 		return f
 	}
 	main, other := splitLimits(usage.Rows)
-	data := fields{"Name": t.Name, "Limits": lists.Map(main, fieldOf), "OtherLimits": lists.Map(other, fieldOf)}
+	pools := r.poolFields(t)
+	data := fields{"Name": t.Name, "Pools": pools, "Limits": lists.Map(main, fieldOf), "OtherLimits": lists.Map(other, fieldOf)}
 	return r.submit(&page{Template: "tenant-limits", Title: "Limits of " + t.Name, Data: data}, func() (*page, error) {
 		changes := url.Values{}
 		for _, f := range lists.Map(usage.Rows, fieldOf) {
 			if f.Value == f.Was {
 				continue
+			}
+			if err := checkHasUnit(f.Key, f.Value); err != nil {
+				return nil, err
 			}
 			value, err := kafkaadmin.PlainTenantValue(f.Key, f.Value)
 			if err != nil {
@@ -93,12 +98,24 @@ func editLimits(r *request, t report.Tenant) (*page, error) {
 			}
 			changes.Set(f.Key, value)
 		}
+		for _, f := range pools {
+			if f.Value != f.Was {
+				changes.Set(f.Key, f.Value)
+			}
+		}
 		if len(changes) == 0 {
 			return r.unchanged(tenantPath(t.Name))
 		}
 		err := r.changeTenant(t.Name, tenant.Alter, changes)
-		return r.done(err, tenantPath(t.Name), "Changed %s of tenant %s.", strings.Join(slices.Sorted(maps.Keys(changes)), ", "), t.Name)
+		return r.done(err, tenantPath(t.Name), "Changed %s for tenant %s.", describeChanges(changes), t.Name)
 	})
+}
+
+// describeChanges names each value as it was read, such as "max.local.bytes to 100GiB".
+func describeChanges(changes url.Values) string {
+	return strings.Join(lists.Map(slices.Sorted(maps.Keys(changes)), func(key string) string {
+		return key + " to " + cmp.Or(units.Readable(key, changes.Get(key)), "its default")
+	}), ", ")
 }
 
 func suspendTenant(r *request, t report.Tenant) (*page, error) {
@@ -161,7 +178,8 @@ func unshareTopic(r *request, reader report.Tenant) (*page, error) {
 		return nil, err
 	}
 	consequence := "For tenant " + reader.Name + " the topic is then deleted, and its groups lose their offsets in it. The owner keeps the topic."
-	return r.confirm(confirmation{"Stop sharing", topic, consequence, reader.Name, back}, func() (*page, error) {
+	stored, _ := r.resolve(tenantname.Topic, topic) // With an error the name is unchanged.
+	return r.confirm(confirmation{"Stop sharing", stored, consequence, reader.Name, back}, func() (*page, error) {
 		err := r.changeTenant(reader.Name, tenant.Unshare, share)
 		return r.done(err, back, "Stopped sharing %s with tenant %s.", topic, reader.Name)
 	})

@@ -125,7 +125,7 @@ func tenantOverview(r *request, name string) (*page, error) {
 	bill := loadReport(r, report.Bill, report.BillQuery{TenantName: name, From: r.now.UTC().AddDate(0, 0, -billDays).Format(time.DateOnly)})
 	data := fields{
 		"Throughput": loadReport(r, report.Throughput, report.ThroughputQuery{TenantName: name}), "Rules": loadReport(r, report.TopicRules, report.TenantQuery{TenantName: name}),
-		"Throttles": throttles, "Shares": shares, "Bill": bill, "MayChange": r.mayChangeTenants(),
+		"Throttles": throttles, "Shares": shares, "Bill": bill, "Pools": r.loadPools(t), "MayChange": r.mayChangeTenants(),
 	}
 	r.loading.Wait()
 	if usage.Err != nil {

@@ -66,7 +66,8 @@ func compactionWait(c report.RemoteCompaction) string {
 // tierRow sums up some partitions, and has the name of the first.
 type tierRow struct {
 	report.TopicPartition
-	Status tierStatus
+	TopicID string
+	Status  tierStatus
 	// Deleted means that the topic is gone. Incomplete means that the sums leave out partitions whose figures are unknown.
 	Deleted, Incomplete bool
 	// RemoteBytes includes KeptBytes, which belong to no log any more and are still in the store.
@@ -96,6 +97,7 @@ func sumTiers(partitions []report.TierState, now time.Time) tierRow {
 	row := tierRow{HistorySeconds: -1, Check: report.SummarizeChecks(partitions)}
 	for _, p := range partitions {
 		row.TopicPartition = cmp.Or(row.TopicPartition, p.TopicPartition)
+		row.TopicID = p.TopicID
 		row.Deleted = p.Deleted
 		if status := tierStatusOf(p); status.severity() > row.Status.severity() {
 			row.Status = status
@@ -239,9 +241,10 @@ func tieredPartitions(r *request) (*page, error) {
 		return nil, err
 	}
 	noteUnmeasured(&result)
-	// The name leads to the topic that has it now, unless the address asks for those that had it.
-	deleted := r.FormValue("deleted") != "" || !slices.ContainsFunc(result.Rows, func(s report.TierState) bool { return !s.Deleted })
-	result.Rows = lists.Filter(result.Rows, func(s report.TierState) bool { return s.Deleted == deleted })
+	// The name leads to the topic that has it now, unless the address asks for one that had it, by its id.
+	id := r.FormValue("deleted")
+	deleted := id != "" || !slices.ContainsFunc(result.Rows, func(s report.TierState) bool { return !s.Deleted })
+	result.Rows = lists.Filter(result.Rows, func(s report.TierState) bool { return s.Deleted == deleted && (id == "" || s.TopicID == id) })
 	if len(result.Rows) == 0 && len(result.Missing) == 0 {
 		return nil, refuse(http.StatusNotFound, "There is no tiered topic %.300q that you may see.", r.shown(topic))
 	}

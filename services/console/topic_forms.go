@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
@@ -37,7 +36,7 @@ func createTopic(r *request) (*page, error) {
 		}
 		var alterations []kafkaadmin.Alteration
 		for _, c := range configs {
-			spec.Configs[c.Key] = strings.TrimSpace(string(c.Value))
+			spec.Configs[c.Key] = string(c.Value)
 			alterations = append(alterations, kafkaadmin.Alteration{
 				Resource:     kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: name},
 				ConfigChange: kafkaadmin.ConfigChange{Name: c.Key, Value: spec.Configs[c.Key]},

@@ -113,7 +113,7 @@ func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	q := report.TopicsQuery{Topics: []string{t.Name}}
 	p.Data["Throughput"] = loadReport(r, report.Throughput, report.ThroughputQuery{Topics: q.Topics})
 	p.Data["Diagnosis"] = r.loadDiagnosis(sideTimeout, diagnose.Options{Topics: q.Topics})
-	lag := loadReport(r, report.Lag, report.LagQuery{Topics: q.Topics, Query: report.Query{Limit: 2 * topRows}})
+	lag := loadReport(r, report.Lag, report.LagQuery{Topics: q.Topics, NotBegun: true, Query: report.Query{Limit: 2 * topRows}})
 	p.Data["Blockers"] = r.loadBlockers(t.Name)
 	hot := loadReport(r, report.HotPartitions, q)
 	shared := r.loadShared()

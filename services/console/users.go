@@ -19,6 +19,8 @@ import (
 type user struct {
 	Name        string
 	Credentials []kafkaadmin.Credential
+	// Super means that no ACL applies to the user. Only the list of users sets it.
+	Super bool
 }
 
 func users(r *request) (*page, error) {
@@ -27,7 +29,10 @@ func users(r *request) (*page, error) {
 		return nil, err
 	}
 	byUser := lists.Group(credentials, func(c kafkaadmin.Credential) string { return c.User })
-	all := lists.Map(slices.Collect(maps.Keys(byUser)), func(name string) user { return user{name, byUser[name]} })
+	superUsers := r.admin.SuperUsers(r.Context())
+	all := lists.Map(slices.Collect(maps.Keys(byUser)), func(name string) user {
+		return user{name, byUser[name], slices.Contains(superUsers, principal.User(name))}
+	})
 	rows := matching(r, all, func(u user) string { return u.Name })
 	slices.SortStableFunc(rows, byShownName(r, func(u user) string { return u.Name }))
 	return &page{Template: "users", Title: "Users", Data: fields{"Count": len(all), "Table": paginate(r, rows, nil), "MayEdit": r.clusterRights().Alter}}, nil
@@ -52,7 +57,7 @@ func createUser(r *request) (*page, error) {
 		if name == "" {
 			return nil, badInput("Name the user.")
 		}
-		if err := kafkaadmin.CheckUserName(name); err != nil {
+		if err := kafkaadmin.CheckNewUser(name); err != nil {
 			return nil, badInput("%v.", err)
 		}
 		switch existing, err := r.admin.Credentials(r.Context(), name); {

@@ -79,32 +79,11 @@ func (c *pooled) awaitGold(live int) {
 	c.awaitPools(fmt.Sprint(live, " live processes in gold"), func(pools []report.Pool) bool { return pools[1].LiveNodes+pools[1].LiveGateways == live })
 }
 
-// slow lets processes run for a fifth of the time.
-func (c *pooled) slow(names []string) (end func()) {
-	ctx, cancel := context.WithCancel(c.t.Context())
-	var slowing sync.WaitGroup
-	for _, name := range names {
-		pid := c.Process(name).PID
-		slowing.Go(func() {
-			for ctx.Err() == nil {
-				_ = syscall.Kill(pid, syscall.SIGSTOP) // A process that has ended fails the test elsewhere.
-				<-time.After(80 * time.Millisecond)    // These lengths are the input.
-				_ = syscall.Kill(pid, syscall.SIGCONT)
-				<-time.After(20 * time.Millisecond)
-			}
-		})
-	}
-	return func() {
-		cancel()
-		slowing.Wait()
-	}
-}
-
 // strike calls during once a fault of some of gold's processes has taken effect, and then brings them back.
 func (c *pooled) strike(fault string, names []string, during func()) {
 	c.t.Helper()
 	if fault == "slowed" {
-		defer c.slow(names)()
+		defer c.Slow(names...)()
 		during()
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -189,6 +190,27 @@ func (p *Playground) Pause(name string) { p.command(playground.Pause, name) }
 
 // Resume resumes a paused process.
 func (p *Playground) Resume(name string) { p.command(playground.Resume, name) }
+
+// Slow lets processes run for only a fifth of the time, until the caller ends that.
+func (p *Playground) Slow(names ...string) (end func()) {
+	ctx, cancel := context.WithCancel(p.t.Context())
+	var slowing sync.WaitGroup
+	for _, name := range names {
+		pid := p.Process(name).PID
+		slowing.Go(func() {
+			for ctx.Err() == nil {
+				_ = syscall.Kill(pid, syscall.SIGSTOP) // A process that has ended fails the test elsewhere.
+				<-time.After(80 * time.Millisecond)    // These lengths are the input.
+				_ = syscall.Kill(pid, syscall.SIGCONT)
+				<-time.After(20 * time.Millisecond)
+			}
+		})
+	}
+	return func() {
+		cancel()
+		slowing.Wait()
+	}
+}
 
 // Restart starts a process that was killed or stopped, and waits until it is ready.
 func (p *Playground) Restart(name string) {

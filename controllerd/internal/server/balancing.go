@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"runtime/debug"
 	"sync"
@@ -252,21 +251,8 @@ func (s *Server) changeBalancer(ctx context.Context, e *commonv1.Envelope, req *
 	return reply(e, answer.Reply, answer.Offset)
 }
 
-// balancerReport answers the question for the balancer's report in a DescribeCluster request.
-func (s *Server) balancerReport(ctx context.Context, e *commonv1.Envelope, req *kmsg.DescribeClusterRequest) (*commonv1.EnvelopeReply, error) {
-	if err := s.mustBeActive(ctx); err != nil {
-		return nil, err
-	}
-	resp := kmsg.NewPtrDescribeClusterResponse()
-	resp.Version = req.Version
-	request, err := report.ParseRequest(report.Field(&req.UnknownTags))
-	if err != nil || request.Name != string(report.Balancer) {
-		return reply(e, resp, 0)
-	}
-	asked, err := report.Balancer.QueryOf(request)
-	if err != nil {
-		return reply(e, resp, 0)
-	}
+// balancerReport answers the question for the balancer's report.
+func (s *Server) balancerReport(ctx context.Context, e *commonv1.Envelope, req *kmsg.DescribeClusterRequest, asked report.BalancerQuery) (*commonv1.EnvelopeReply, error) {
 	var status balance.Status
 	var invalid error
 	if err := s.withBalancer(ctx, func(core *balancer.Balancer, image *metadata.Image) error {
@@ -296,10 +282,5 @@ func (s *Server) balancerReport(ctx context.Context, e *commonv1.Envelope, req *
 		return reply(e, api.ErrorResponse(req, invalid), 0)
 	}
 	status.Moves = status.Moves[:min(len(status.Moves), cmp.Or(asked.Limit, report.DefaultMoves), report.MaxMoves)]
-	body, err := json.Marshal(report.Result[balance.Status]{Rows: []balance.Status{status}})
-	if err != nil {
-		return nil, errcode.UnknownServerError.Wrap(err)
-	}
-	resp.UnknownTags.Set(report.Tag, body)
-	return reply(e, resp, 0)
+	return replyWithRow(e, req, status)
 }

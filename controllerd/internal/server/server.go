@@ -31,6 +31,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/quota/tenantusage"
 	"chancery.example/chancery.git/services/rpc/controllerclient"
+	"chancery.example/chancery.git/services/rpc/reportrpc"
 	"chancery.example/chancery.git/services/rpc/transport"
 )
 
@@ -56,6 +57,7 @@ type Server struct {
 	// changing is held by a change of the voters.
 	changing sync.Mutex
 	census   tenantusage.Census
+	pauses   reportrpc.PauseWatch
 	// heard is when a heartbeat last came straight from a member.
 	heard atomic.Pointer[time.Time]
 }
@@ -87,7 +89,7 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 		}
 	case *kmsg.DescribeClusterRequest:
 		if isGatewaysOwn(envelope) && report.Field(&r.UnknownTags) != nil {
-			return s.balancerReport(ctx, envelope, r)
+			return s.answerReport(ctx, envelope, r)
 		}
 		return s.describe(ctx, envelope, func(state feed.State) kmsg.Response { return DescribeCluster(r, state) })
 	case *kmsg.ElectLeadersRequest:

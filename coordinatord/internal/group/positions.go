@@ -32,6 +32,9 @@ type Positions struct {
 	Shared []kafka.TopicIDPartition
 	// ReadUncommitted is known only of share groups, whose isolation level is a config of the group.
 	ReadUncommitted bool
+	// FromEarliest means that the group starts at the beginning of a partition in which it has no offset. That too is known only of
+	// share groups.
+	FromEarliest bool
 }
 
 // Position is a committed offset, or the start offset of a share-partition.

@@ -38,21 +38,33 @@ type reader struct {
 // noPosition is the offset of a group that has not committed in a partition, or not fetched from it.
 const noPosition = -1
 
-// positionsOf returns a group's positions in partitions that exist. For q.WholeTopics it has one for each partition of the group's
-// topics and of those that the query names: records in any of them wait for the group, though it may never have seen them.
+// countsFromStart reports whether all records of a partition in which a group has no position are its lag. They are for an autoscaler,
+// which asks for whole topics, and for a queue that starts at the earliest offset.
+func countsFromStart(g *group.Positions, q report.LagQuery) bool {
+	return q.WholeTopics || g.FromEarliest
+}
+
+// positionsOf returns a group's positions in partitions that exist. If the partitions without one matter, it has an entry for each
+// partition of the topics that the group reads. For q.WholeTopics, those include the topics that it has left and that the query names.
 func positionsOf(g *group.Positions, image metadata.Reader, q report.LagQuery) []group.Position {
+	wantsAll := q.NotBegun || countsFromStart(g, q)
 	positions := slices.DeleteFunc(g.Offsets, func(o group.Position) bool {
 		t := metadata.ReadableTopic(image, o.Topic)
-		return o.Offset < 0 && !q.WholeTopics || t == nil || o.Partition < 0 || int(o.Partition) >= len(t.Partitions)
+		return o.Offset < 0 && !wantsAll || t == nil || o.Partition < 0 || int(o.Partition) >= len(t.Partitions)
 	})
-	if !q.WholeTopics {
+	if !wantsAll {
 		return positions
 	}
 	known := map[kafka.TopicPartition]bool{}
-	topics := slices.Clone(q.Topics)
+	var topics []string
+	if q.WholeTopics {
+		topics = slices.Clone(q.Topics)
+	}
 	for _, o := range positions {
 		known[o.TopicPartition] = true
-		topics = append(topics, o.Topic)
+		if q.WholeTopics || !o.Unsubscribed {
+			topics = append(topics, o.Topic)
+		}
 	}
 	slices.Sort(topics)
 	for _, name := range slices.Compact(topics) {
@@ -145,6 +157,9 @@ func sum(g group.Positions, partitions map[reader]*partition, nowMs int64, q rep
 			row.Records = 1
 			row.Estimated = true
 		}
+		if o.Offset < 0 && !countsFromStart(&g, q) {
+			row.Backlog = report.Backlog{NotBegun: 1, NotBegunRecords: row.Records, Unknown: row.Unknown}
+		}
 		t.Add(row.Backlog)
 		if q.Partitions {
 			t.Partitions = append(t.Partitions, row)
@@ -156,7 +171,7 @@ func sum(g group.Positions, partitions map[reader]*partition, nowMs int64, q rep
 // lagAt returns the lag of one position in the partition. Blocked counts the offsets behind an open transaction, and Expired those that
 // were deleted before the group read them.
 func (p *partition) lagAt(o group.Position, nowMs int64) report.PartitionLag {
-	row := report.PartitionLag{Partition: o.Partition, Committed: o.Offset, LogStart: -1, End: -1}
+	row := report.PartitionLag{Partition: o.Partition, Committed: o.Offset, LogStart: -1, End: -1, Finished: o.Completed}
 	if p.answer == nil {
 		row.Unknown = 1
 		return row

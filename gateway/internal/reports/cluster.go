@@ -141,6 +141,10 @@ func registered(image metadata.Reader, kind metadata.ServiceKind) (rows []report
 	return rows
 }
 
+func pauses(ctx context.Context, r request, _ report.Query) (report.Result[report.Paused], error) {
+	return report.Result[report.Paused]{Rows: reportrpc.GatherPauses(ctx, r.from)}, nil
+}
+
 func reachability(_ context.Context, r request, _ report.Query) (report.Result[report.Path], error) {
 	out := report.Result[report.Path]{Rows: []report.Path{}}
 	paths := r.from.Image().Reachability()

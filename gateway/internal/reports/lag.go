@@ -23,7 +23,7 @@ func lag(ctx context.Context, r request, q report.LagQuery) report.Result[report
 
 func gatherLag(ctx context.Context, r request, q report.LagQuery) report.Result[report.GroupLag] {
 	out := reportrpc.Gather(ctx, r.from, mtls.Coordinator, report.Lag, q)
-	if hasOrphanedGroups(r.from.Image()) {
+	if hasOrphanedShards(r.from.Image(), metadata.GroupShard) {
 		out.Missing = append(out.Missing, orphanedGroups)
 	}
 	// While a shard moves, both of its owners may answer.
@@ -48,10 +48,10 @@ func (r request) revealLag(out report.Result[report.GroupLag], q report.LagQuery
 
 const orphanedGroups = "some groups have no coordinator"
 
-func hasOrphanedGroups(image metadata.Reader) bool {
-	if topic := image.TopicByName(metadata.GroupShard.Topic()); topic != nil {
+func hasOrphanedShards(image metadata.Reader, kind metadata.ShardKind) bool {
+	if topic := image.TopicByName(kind.Topic()); topic != nil {
 		for i := range topic.Partitions {
-			if owner := image.Service(metadata.Coordinator, image.Shard(metadata.GroupShard, int32(i)).Owner); owner == nil || owner.Fenced {
+			if owner := image.Service(metadata.Coordinator, image.Shard(kind, int32(i)).Owner); owner == nil || owner.Fenced {
 				return true
 			}
 		}

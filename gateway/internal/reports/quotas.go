@@ -63,7 +63,7 @@ func tenants(_ context.Context, r request, q report.TenantQuery) (report.Result[
 }
 
 // tenantUsage makes the report on the tenants' usage. The controller stops counting what a process has reported once that process is
-// fenced, so a total may be too low. Remote bytes and groups are then shown as unknown (-1), and the figures of storage nodes as lower
+// fenced, so a total may be too low. Remote bytes and what coordinators count are then shown as unknown (-1), and the figures of storage nodes as lower
 // bounds (AtLeast).
 func tenantUsage(_ context.Context, r request, q report.UsageQuery) (report.Result[report.Usage], error) {
 	// lacking has, by the key of a limit, why its usage is unknown.
@@ -71,8 +71,12 @@ func tenantUsage(_ context.Context, r request, q report.UsageQuery) (report.Resu
 	if outage := tieringOutage(r.from.Image()); outage != "" {
 		lacking[tenant.RemoteBytes.Key()] = outage
 	}
-	if hasOrphanedGroups(r.from.Image()) {
-		lacking[tenant.Groups.Key()] = orphanedGroups
+	if outage := coordinatorOutage(r.from.Image()); outage != "" {
+		for l := range tenant.LimitCount {
+			if l.Definition().CountedBy == tenant.Coordinators {
+				lacking[l.Key()] = outage
+			}
+		}
 	}
 	isNodeDown := slices.ContainsFunc(r.from.Image().Brokers(), func(b *metadata.Broker) bool { return b.Fenced })
 	// A usage of 0 may really be unknown, so in that case the rows of unused limits are filtered out below, and not by the source.
@@ -85,7 +89,7 @@ func tenantUsage(_ context.Context, r request, q report.UsageQuery) (report.Resu
 	if remote := tenant.RemoteBytes.Key(); slices.ContainsFunc(out.Rows, func(u report.Usage) bool { return u.Key == remote && u.Used < 0 }) {
 		lacking[remote] = cmp.Or(lacking[remote], "tiering has not reported the tenants' remote bytes yet")
 	}
-	out.Missing = slices.Sorted(maps.Values(lacking))
+	out.Missing = slices.Compact(slices.Sorted(maps.Values(lacking)))
 	out.Rows = keep(out.Rows, func(u *report.Usage) bool {
 		if lacking[u.Key] != "" {
 			u.Used = -1
@@ -100,6 +104,19 @@ func tenantUsage(_ context.Context, r request, q report.UsageQuery) (report.Resu
 		out.Missing = append(out.Missing, "the tenants' usage is out of date, because no controller answers")
 	}
 	return out, err
+}
+
+// coordinatorOutage says why the coordinators may not have loaded all groups and transactions, or is empty.
+func coordinatorOutage(image metadata.Reader) string {
+	for _, kind := range []metadata.ShardKind{metadata.GroupShard, metadata.TransactionShard, metadata.ShareShard} {
+		if hasOrphanedShards(image, kind) {
+			return orphanedGroups
+		}
+		if outage := leaderOutage(image.TopicByName(kind.Topic())); outage != "" {
+			return outage
+		}
+	}
+	return ""
 }
 
 func bill(_ context.Context, r request, q report.BillQuery) (report.Result[report.BillLine], error) {

@@ -56,6 +56,8 @@ func table() []row {
 		forOperator(report.PinnedConnections, mtls.Gateway),
 		serve(report.GatewayNames, gatewayNames),
 		serve(report.Saturations, saturations),
+		serve(report.Pauses, pauses, operator),
+		serve(report.SuperUsers, superUsers, describer),
 		serve(report.Reachability, reachability, operator),
 		serve(report.Throttles, throttles),
 		serve(report.QuotaHistory, quotaHistory),

@@ -60,9 +60,17 @@ func tieringOutage(image metadata.Reader) string {
 	if !tieringRuns(image) {
 		return report.NoTieringInstance
 	}
-	for _, p := range shards.Partitions {
+	return leaderOutage(shards)
+}
+
+// leaderOutage has a sentence if a partition of an internal topic, which may be nil, has no leader.
+func leaderOutage(t *metadata.Topic) string {
+	if t == nil {
+		return ""
+	}
+	for _, p := range t.Partitions {
 		if p.Leader == metadata.NoLeader {
-			return "a partition of " + shards.Name + " has no leader"
+			return "a partition of " + t.Name + " has no leader"
 		}
 	}
 	return ""
@@ -92,6 +100,12 @@ func joinTiers(rows []report.TierState, image metadata.Reader) []report.TierStat
 	for i, s := range rows {
 		living := image.TopicByName(s.Topic)
 		rows[i].Deleted = living == nil || living.ID.String() != s.TopicID
+		// A pass that finds no leader fails before it notes anything.
+		if !rows[i].Deleted && s.Failures > 0 && s.Reason != report.UntieredReason {
+			if p := image.Partition(living.ID, s.Partition); p != nil && p.Leader == metadata.NoLeader {
+				rows[i].Reason = "the partition has no leader"
+			}
+		}
 	}
 	type key struct {
 		report.TopicPartition

@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/services/base/telemetry"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -38,7 +40,12 @@ func (m *apiMetrics) observe(x *exchange, now time.Time, n int64) {
 // countErrors counts the error codes of a response, as Kafka does: once for each partition or other entry that has one.
 func (m *apiMetrics) countErrors(x *exchange) {
 	body := x.message.B[x.req.ResponseBodyAt():]
-	x.api.VisitErrors(x.req.Version, body, !x.message.Plain(), func(code errcode.Code) { m.codes.Of(code).Add(1) })
+	x.api.VisitErrors(x.req.Version, body, !x.message.Plain(), func(code errcode.Code) {
+		// In DescribeCluster, that code is a report's way to say that a feature is off, such as recovery points. No client has failed.
+		if code != errcode.PolicyViolation || kmsg.Key(x.req.Key) != kmsg.DescribeCluster {
+			m.codes.Of(code).Add(1)
+		}
+	})
 }
 
 // metrics is everything that a server counts.

@@ -22,11 +22,13 @@ const (
 
 var errNoShare = errors.New("the tenant has its share of this gateway's connections; see max.connections and the limit on open files")
 
-// joinTenant counts the connection towards its tenant's share of the gateway, and its max.connections. At those limits,
-// the tenant's people must still be able to find the cause, so the console is never refused; it bounds each tenant's pages by itself.
+// joinTenant counts the connection towards its tenant's share of the gateway, and its max.connections. The console's
+// connections are neither counted nor refused: the tenant's people must be able to see what their clients use, also at those limits.
+// The console bounds each tenant's pages by itself.
 func (c *conn) joinTenant() error {
 	tally := c.s.deps.Quotas.Tally(c.info.Tenant)
-	if tally == nil {
+	if tally == nil || c.info.Local {
+		c.info.Tally = tally
 		return nil
 	}
 	if limit := tally.Limit(tenant.Connections); limit > 0 && tally.Used(tenant.Connections) >= limit {
@@ -45,8 +47,7 @@ func (c *conn) joinTenant() error {
 		return nil
 	}
 	refuseAt := time.Now().Add(tenantRefusalDelay)
-	admitted := c.info.Local || c.takeReserve(refuseAt)
-	if !admitted {
+	if !c.takeReserve(refuseAt) {
 		_ = lifecycle.Sleep(c.waits, time.Until(refuseAt)) // A drain only closes it sooner.
 		return err
 	}

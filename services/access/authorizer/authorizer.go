@@ -9,6 +9,8 @@ package authorizer
 import (
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -76,6 +78,14 @@ func (z *Authorizer) Trusts(user string, groups principal.Groups) bool {
 		}
 	}
 	return false
+}
+
+// SuperUsers returns the principals in super.users, in no order. There are none while authorization is off.
+func (a *Access) SuperUsers() []string {
+	if a == nil || a.z == nil {
+		return nil
+	}
+	return slices.Collect(maps.Keys(a.z.superUsers))
 }
 
 // DefaultFor returns allow.everyone.if.no.acl.found for a user that ACLs apply to, and nil for a trusted one. Envelopes

@@ -194,6 +194,7 @@ func (l *Local) Dial(o Origin, user string, groups principal.Groups) (net.Conn, 
 	s := l.server
 	c := l.conn(o, user)
 	c.Groups = groups
+	c.TokenRequests = true // No token can sign in to the console, which only looks up the ids of a user's tokens.
 	if err := c.enter(); err != nil {
 		return nil, err
 	}

@@ -185,7 +185,8 @@ func (f *avroFitter) scalar(n *avro.SchemaNode, input any) (any, bool) {
 		_, ok := input.(bool)
 		return input, ok
 	case "string":
-		return text, isText
+		// Readers parse a uuid. A default is the schema's own, and is often empty.
+		return text, isText && (logicalType(n) != "uuid" || f.inDefault || uuidText.MatchString(text))
 	case "enum":
 		return text, isText && slices.Contains(n.Symbols, text)
 	case "int", "long":
@@ -287,6 +288,8 @@ func (f *avroFitter) describe(n *avro.SchemaNode) string {
 	case clock.layout != "":
 		example, _ := clock.format(0)
 		return fmt.Sprintf("%s, as a number or such as %q", logicalType(n), example)
+	case n.Type == "string" && logicalType(n) == "uuid":
+		return `a uuid, such as "123e4567-e89b-12d3-a456-426614174000"`
 	case n.OkLogicalType():
 		return n.LogicalType
 	case n.Type == "bytes":

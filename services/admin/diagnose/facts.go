@@ -40,6 +40,8 @@ type facts struct {
 	paths     []report.Path
 	pools     kafkaadmin.Pools
 	pinned    []report.Pinned
+	// pauses has what each process has lost during the diagnosis, but only if one of them may be slow.
+	pauses []report.Paused
 	// aclsBehindBalancer has all ACLs, if the load balancer hides the clients' addresses.
 	aclsBehindBalancer []kafkaadmin.ACL
 	// quorumFailure is set if no controller answered.

@@ -32,7 +32,7 @@ type draft struct {
 func judge(f *facts) []Finding {
 	c := &findings{tenants: f.Tenants, byCause: map[[2]string]*draft{}}
 	for _, rule := range []func(*facts, *findings){
-		checkServices, checkPools, checkLinks, checkMissing, checkDisks, checkHungDisks, checkDamages, checkStrays,
+		checkServices, checkDownNodes, checkPools, checkLinks, checkMissing, checkPauses, checkDisks, checkHungDisks, checkDamages, checkStrays,
 		checkOffline, checkTierWaits, checkLeftBehind, checkLostPartitions, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkRecovery, checkThrottles, checkHotPartitions, checkVoters, checkDialed, checkUnanswered,
 		checkFullStore, checkDemoted, checkSchemaCollisions,

@@ -46,6 +46,9 @@ type gatherer struct {
 	incomplete []string
 	// brokerHangs is set if a report timed out. A gateway that works answers in time, whatever the state of the other services.
 	brokerHangs bool
+	// firstPauses is the reading with which the processes have begun to watch for pauses.
+	firstPauses   []report.Paused
+	firstPausesAt time.Time
 }
 
 // gather runs all probes. It fails only if it is canceled, if the cluster returns no topics' metadata, or if a topic or a group that
@@ -80,6 +83,7 @@ func (g *gatherer) gather(ctx context.Context) (err error) {
 	g.refreshMetadata(ctx)
 	g.gatherConfigs(ctx)
 	g.gatherFromController(ctx)
+	g.gatherPauses(ctx)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
 	}
@@ -131,7 +135,7 @@ func (g *gatherer) timedOut(what string) {
 
 // newReports are the reports that the last release does not have. A broker that lacks one is merely not upgraded yet, so rows does not
 // list it as unchecked.
-var newReports = []string{string(report.RestoredBackup), string(report.ExposedProducers)}
+var newReports = []string{string(report.RestoredBackup), string(report.ExposedProducers), string(report.Pauses)}
 
 // rows is probe for a report: it returns the rows that have arrived, and notes what is missing.
 func rows[Q report.Querier, T any](ctx context.Context, g *gatherer, kind report.Kind[Q, T], q Q) []T {
@@ -216,6 +220,8 @@ func (g *gatherer) gatherConfigs(ctx context.Context) {
 func (g *gatherer) gatherReports(ctx context.Context) {
 	q := report.TopicsQuery{Topics: g.scope}
 	g.services = rows(ctx, g, report.Services, report.Query{})
+	g.firstPauses = g.readPauses(ctx)
+	g.firstPausesAt = time.Now()
 	if len(g.services) > 0 { // Only an operator sees either.
 		g.pools = rows(ctx, g, report.Pools, report.Query{})
 	}

@@ -28,7 +28,7 @@ const (
 // the broker provides any: rows clears g.reports if not.
 func (g *gatherer) gatherGroups(ctx context.Context) error {
 	before := len(g.unchecked)
-	q := report.LagQuery{Groups: g.Groups, Partitions: len(g.Groups) > 0}
+	q := report.LagQuery{Groups: g.Groups, Partitions: len(g.Groups) > 0, NotBegun: true}
 	if len(g.Groups) == 0 {
 		q.Topics = g.Topics
 	}

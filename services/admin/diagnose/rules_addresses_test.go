@@ -46,7 +46,7 @@ func TestSharedAddresses(t *testing.T) {
 
 func TestAFencedNodeIsNotSaidToRun(t *testing.T) {
 	f := &facts{nodes: []kafkaadmin.Node{{ID: 1}, {ID: 4, Fenced: true}}, paths: []report.Path{{From: "node 1", To: "node 4", State: report.PathDown}}}
-	if got := judge(f)[0]; got.Check != "link-down" || !strings.Contains(got.Cause, "fenced") {
+	if got := judge(f); len(got) != 2 || got[0].Check != "node-down" || got[1].Check != "link-down" || !strings.Contains(got[1].Cause, "fenced") {
 		t.Errorf("got %+v, want the fenced node as the cause", got)
 	}
 }

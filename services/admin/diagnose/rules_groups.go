@@ -61,7 +61,7 @@ func summarize(g report.GroupLag) groupSummary {
 	s.Topics = slices.DeleteFunc(slices.Clone(g.Topics), func(t report.TopicLag) bool { return t.Unsubscribed })
 	for _, t := range s.Topics {
 		s.Add(t.Backlog)
-		s.partitions += len(t.Partitions)
+		s.partitions += max(0, len(t.Partitions)-t.NotBegun)
 	}
 	return s
 }
@@ -148,7 +148,9 @@ func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out 
 		if t == nil || !t.hanging && !f.narrowed() {
 			continue
 		}
-		atIt := func(p report.PartitionLag) bool { return p.Partition == t.Partition && p.Committed <= t.StartOffset }
+		atIt := func(p report.PartitionLag) bool {
+			return p.Partition == t.Partition && p.NotBegun == 0 && p.Committed <= t.StartOffset
+		}
 		if topic.Blocked > 0 || slices.ContainsFunc(topic.Partitions, atIt) {
 			out.Cause = "An open transaction hides the records after it."
 			out.Next = "End the transaction; its own finding says how."
@@ -171,6 +173,13 @@ func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out 
 		return out, phrase.Count(s.Members, "member") + ", state " + plain(s.State)
 	case s.Members == 0 && s.Records > 0:
 		return behindWithoutMembers(out, Info), s.String()
+	case s.NotBegunRecords > 0:
+		out.Severity = Info
+		out.Check = "not-begun"
+		out.Summary = "without an offset in some partitions"
+		out.Cause = "The group has no offset there, so its lag leaves their records out."
+		out.Next = "Its consumers start where auto.offset.reset says. If that is latest, reset those partitions to the start, or they skip the records."
+		return out, phrase.Count(s.NotBegunRecords, "record") + " in " + phrase.Count(s.NotBegun, "partition")
 	}
 	return out, ""
 }

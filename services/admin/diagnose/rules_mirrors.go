@@ -74,6 +74,8 @@ func checkMirrorLinks(f *facts, c *findings) {
 			finding.Cause = "No mirroring instance is running."
 			finding.Next = "Start a mirroring process; it needs no data of its own."
 			c.add(finding, "link", "%s has no instance", plain(l.Name))
+		case l.FailsInPart:
+			checkFailingLink(f, c, l, finding)
 		case l.Error != "":
 			finding.Check = "source-unreachable"
 			finding.Summary = "without contact to the source"

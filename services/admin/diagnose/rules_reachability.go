@@ -5,8 +5,11 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 )
+
+const storeOutageEffect = "Reads of records that are only in the store fail, and new segments stay on the local disks."
 
 // checkLinks reports who cannot reach whom, with one finding for each member that is avoided.
 func checkLinks(f *facts, c *findings) {
@@ -20,6 +23,7 @@ func checkLinks(f *facts, c *findings) {
 		}
 		noun := "link"
 		proof := "%s cannot reach %s"
+		detail := ""
 		switch {
 		case l.State == report.PathOnProbation:
 			finding.Severity = Info
@@ -32,38 +36,32 @@ func checkLinks(f *facts, c *findings) {
 			noun = tieringKind
 			finding.Summary = "without the object store"
 			finding.Cause = "A tiering instance cannot use the object store."
+			if l.Avoided == "" {
+				finding.Cause += " " + storeOutageEffect
+			}
 			finding.Runbook = "store-away"
-			finding.Next = "The instance's log has the store's answer, if there was one."
+			finding.Next = "Restore the store, or the access to it. Reads and copies then resume."
+			finding.Commands = nil
+			if answer := f.storeAnswer(l.From); answer != "" {
+				detail = ": " + plain(answer)
+			}
 		case f.isFencedNode(l.From), f.isFencedNode(l.To):
 			finding.Cause = "A storage node at one end is fenced: it has died, hangs, or cannot reach the controller either."
 		}
 		if l.Avoided != "" {
 			finding.Cause += fmt.Sprintf(" Others do the work of %s meanwhile.", plain(names.Show(l.Avoided)))
 		}
-		c.add(finding, noun, proof, plain(names.Show(l.From)), plain(l.To))
+		c.add(finding, noun, proof+"%s", plain(names.Show(l.From)), plain(l.To), detail)
 	}
 }
 
-// checkMissing reports the instances that the controller no longer hears from. Those of a kind that has none left are reported as that.
-func checkMissing(f *facts, c *findings) {
-	names := report.NamesOf(f.services)
-	for _, s := range f.services {
-		if s.Fenced && !s.Avoided && (s.Kind != coordinatorKind || !f.lacks(s.Kind)) {
-			finding := Finding{
-				Severity: Warning, Check: "service-missing", Summary: "missing",
-				Cause:    "The controller gets no heartbeats from the process: it has died, hangs, or cannot reach the controller.",
-				Next:     "If it runs, its /readyz says what it cannot reach. Otherwise start it, or another instance in its place.",
-				Commands: []string{"chancery nodes services"},
-			}
-			noun := "instance"
-			if s.Kind == gatewayKind {
-				noun = gatewayKind
-				finding.Cause += " Its clients need another gateway."
-				finding.Runbook = "docs/tasks/gateways.md#when-a-gateway-fails"
-			}
-			c.add(finding, noun, "%s is fenced", plain(names.Show(fmt.Sprint(s.Kind, " ", s.ID))))
-		}
+// storeAnswer returns the failure that the object store gives a tiering instance, such as "tiering instance 1", or "".
+func (f *facts) storeAnswer(instance string) string {
+	if s, found := lists.Find(f.stores, func(s report.Store) bool { return fmt.Sprint(tieringKind, " ", s.Instance) == instance }); found {
+		return s.Failure
 	}
+	t, _ := lists.Find(f.tiers, func(t report.TierState) bool { return t.StoreUnavailable })
+	return t.Failure
 }
 
 func (f *facts) isFencedNode(name string) bool {

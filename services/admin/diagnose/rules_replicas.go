@@ -35,6 +35,9 @@ func checkOffline(f *facts, c *findings) {
 		}
 		lost := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return !f.down(id) && !slices.Contains(p.OfflineReplicas, id) })
 		finding := Finding{Severity: Critical, Check: "offline", Summary: "without a leader"}
+		if slices.ContainsFunc(lost, f.down) {
+			finding.Runbook = downRunbook
+		}
 		switch {
 		case len(f.ownTenant) > 0 && len(f.nodes) == 0 && len(p.ISR) > 0: // A gateway shows no node to a tenant that another pool must serve.
 			c.partition(Finding{
@@ -45,7 +48,7 @@ func checkOffline(f *facts, c *findings) {
 			continue
 		case len(lost) == 0:
 			finding.Cause = "The replicas are up, but none is known to have every acknowledged record."
-			finding.Next = "If no leader is elected shortly, an unclean election restores service but may lose records."
+			finding.Next = "Wait while the controller compares their logs. Only if it elects none, an unclean election restores service but may lose records."
 		case len(lost) == len(p.Replicas):
 			finding.Cause = fmt.Sprintf("Every replica is down or on a failed disk: %s.", nodesText(lost))
 			finding.Next = fmt.Sprintf("Bring back %s.", nodesText(lost))
@@ -170,7 +173,7 @@ func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.Repli
 	switch {
 	case f.down(id):
 		because("Node %d is down.", "Start it. If it is gone for good, move its replicas to other nodes.")
-		out.Runbook = "node-gone"
+		out.Runbook = downRunbook
 	case slices.Contains(p.OfflineReplicas, id):
 		because("A log directory of node %d has failed.", "Repair or replace the disk, and restart the node.")
 	case f.diskHangs(id):

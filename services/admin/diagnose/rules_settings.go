@@ -22,7 +22,7 @@ func checkStores(f *facts, c *findings) {
 		} else if s.Failure != "" && !reported {
 			c.add(Finding{
 				Severity: Warning, Check: "store-unreachable", Summary: "The object store cannot be used",
-				Cause: "Requests to it fail, so no segment or recovery point can be written there.",
+				Cause: "Requests to it fail, so no recovery point can be written there. " + storeOutageEffect,
 				Next:  "Correct the bucket, endpoint or credentials; `chancery tiering check` tries them.",
 			}, "", "tiering instance %d: %s", s.Instance, plain(s.Failure))
 		}

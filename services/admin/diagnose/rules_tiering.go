@@ -29,7 +29,7 @@ func checkTiering(f *facts, c *findings) {
 	})
 	if inUse && f.lacks("tiering instance") {
 		c.add(Finding{
-			Severity: Warning, Check: "not-tiered", Summary: "Remote segments are neither copied nor read",
+			Severity: Warning, Check: "not-tiered", Summary: "Remote segments are neither copied nor read", Runbook: downRunbook,
 			Cause: "No tiering instance is running.", Next: "Start a tiering process; it needs no data of its own.",
 		}, "", "no unfenced tiering instance is registered")
 	}
@@ -132,7 +132,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 		out.Cause = "Copies fail. Segments stay on the local disks until they are copied."
 		out.Next = "Remove the failure that the proof names, in the object store or in __remote_log_metadata; copying then resumes." + outlook
 	case t.StoreUnavailable:
-		out.Cause = "Requests to the object store fail. Segments stay on the local disks until they are copied."
+		out.Cause = "Requests to the object store fail. " + storeOutageEffect
 		out.Next = "Restore the store or the access to it; copying then resumes." + outlook
 	case t.UnreadableSegments > 0: // Scripts know this check, so it also stands beside remote-lost.
 		out.Check = "remote-unreadable"

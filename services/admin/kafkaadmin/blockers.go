@@ -1,8 +1,9 @@
 package kafkaadmin
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/base/lists"
@@ -31,23 +32,36 @@ func (a *Admin) Blockers(ctx context.Context, topics ...string) (out report.Resu
 	}
 	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
 	defer cancel()
-	open, err := report.OpenTransactions.Get(ctx, a.client, report.TopicsQuery{Topics: topics, Query: report.Query{Limit: maxBlockers}})
-	if errors.Is(err, report.ErrUnsupported) || Unsupported(err) {
-		return out, nil
+	out, err := a.OpenTransactions(ctx, maxBlockers, topics...)
+	if lacksReport(err) {
+		return report.Result[Blocker]{}, nil
 	}
-	out.Missing = open.Missing
-	old := lists.Filter(open.Rows, func(t report.OpenTransaction) bool { return t.AgeSeconds >= blockingSeconds })
-	if len(old) == 0 {
+	out.Rows = lists.Filter(out.Rows, func(b Blocker) bool { return b.AgeSeconds >= blockingSeconds })
+	return out, err
+}
+
+// OpenTransactions returns the oldest open transaction of each partition, of some topics or of all, the oldest first. A leader knows
+// only since when a transaction has been the oldest of its partition, so the id and the age come from its coordinator, if that tells.
+func (a *Admin) OpenTransactions(ctx context.Context, limit int, topics ...string) (report.Result[Blocker], error) {
+	open, err := report.OpenTransactions.Get(ctx, a.client, report.TopicsQuery{Topics: topics, Query: report.Query{Limit: limit}})
+	out := report.Result[Blocker]{Gaps: open.Gaps, Omitted: open.Omitted}
+	if len(open.Rows) == 0 {
 		return out, err
 	}
-	producers := lists.Distinct(lists.Map(old, func(t report.OpenTransaction) int64 { return t.ProducerID }))
-	listed, _ := a.kadm.ListTransactions(ctx, producers, nil) // Without an id, the producer names the transaction.
-	ids := map[int64]string{}
-	for id, t := range listed {
-		ids[t.ProducerID] = id
-	}
-	out.Rows = lists.Map(old, func(t report.OpenTransaction) Blocker { return Blocker{t, ids[t.ProducerID]} })
-	return out, nil
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	producers := lists.Distinct(lists.Map(open.Rows, func(t report.OpenTransaction) int64 { return t.ProducerID }))
+	described, _ := a.transactionsOf(ctx, producers) // Without an id, the producer names the transaction.
+	owners := lists.Index(described, func(t Transaction) (int64, Transaction) { return t.ProducerID, t })
+	out.Rows = lists.Map(open.Rows, func(t report.OpenTransaction) Blocker {
+		owner := owners[t.ProducerID]
+		if owner.Open() && owner.Started != nil {
+			t.AgeSeconds = max(t.AgeSeconds, time.Since(*owner.Started).Seconds())
+		}
+		return Blocker{t, owner.ID}
+	})
+	slices.SortStableFunc(out.Rows, func(a, b Blocker) int { return cmp.Compare(b.AgeSeconds, a.AgeSeconds) })
+	return out, err
 }
 
 // BlockedTopics returns the topics in which an open transaction hides records from the group.

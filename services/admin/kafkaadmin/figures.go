@@ -20,8 +20,19 @@ func Demand(rule report.TopicRule) string {
 
 // UsedPercent returns the share of a limit that is in use. It rounds down, so that 100% means that the limit is reached.
 func UsedPercent(u report.Usage) string {
-	if u.Used < 0 {
+	if !IsKnown(u) {
 		return ""
 	}
-	return fmt.Sprintf("%.0f%%", math.Floor(100*float64(u.Used)/float64(u.Limit)))
+	return BoundMark(u) + fmt.Sprintf("%.0f%%", math.Floor(100*float64(u.Used)/float64(u.Limit)))
+}
+
+// IsKnown reports whether a usage says anything. A lower bound of 0 does not.
+func IsKnown(u report.Usage) bool { return u.Used > 0 || u.Used == 0 && !u.AtLeast }
+
+// BoundMark is what stands before a usage that is only a lower bound.
+func BoundMark(u report.Usage) string {
+	if u.AtLeast {
+		return "≥"
+	}
+	return ""
 }

@@ -36,9 +36,11 @@ type GroupSummary struct {
 	Assignor    string   `json:"assignor"`
 	MemberCount int      `json:"member_count"`
 	Topics      []string `json:"topics"`
-	// Lag is the sum over the partitions that have an offset; LagSeconds is their maximum.
+	// Lag is the sum over the partitions in which the group's position is known; LagSeconds is their maximum.
 	Lag        *int64 `json:"lag"`
 	LagSeconds *int64 `json:"lag_seconds"`
+	// NotBegunRecords is the sum over the other partitions of its topics.
+	NotBegunRecords int64 `json:"not_begun_records,omitempty"`
 }
 
 // Group is a group of any type.

@@ -1,6 +1,7 @@
 package kafkaadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -20,7 +21,7 @@ import (
 // This file finds the offsets of groups, and how far they are behind. Chancery reports the lag itself. For Apache Kafka, and for
 // partitions that the report lacks, it is computed from the log's bounds and a few small fetches.
 
-// GroupOffset is a group's progress in a partition that it has an offset for or is assigned.
+// GroupOffset is a group's progress in a partition of one of its topics.
 type GroupOffset struct {
 	TopicPartition
 	// Committed is the start offset in a share group.
@@ -38,7 +39,18 @@ type GroupOffset struct {
 	Blocked int64 `json:"blocked,omitempty"`
 	// Members holds the ids of the members that read the partition; only share groups have several.
 	Members []string `json:"members"`
+	// NotBegunRecords is what a partition holds in which the group has no offset. It is no part of the lag, because only a consumer knows
+	// where it would start. A queue that starts at the earliest offset has Lag instead.
+	NotBegunRecords *int64 `json:"not_begun_records,omitempty"`
+
+	// fromStart is set for such a queue.
+	fromStart bool
+	// finished counts the offsets after Committed that a share group is done with. Only a reset sets it.
+	finished int64
 }
+
+// hasPosition reports whether it is known where the group would read next, so that the partition counts for its lag.
+func (o *GroupOffset) hasPosition() bool { return o.Committed != nil || o.fromStart }
 
 // position returns the offset that the group reads next.
 func (o *GroupOffset) position() int64 { return max(deref(o.Committed), deref(o.StartOffset)) }
@@ -102,22 +114,14 @@ func (g *Group) setOffsets(committed []GroupOffset) {
 // addLag fills in the lag of the groups' offsets, and their totals. It leaves the lag unknown where a partition's leader does not
 // answer. withAge also asks for LagSeconds where that costs fetches.
 func (a *Admin) addLag(ctx context.Context, groups []Group, withAge bool) error {
+	unlisted := a.addNotBegun(ctx, groups)
 	reported := a.reportedLag(ctx, groups)
 	var rest []*GroupOffset
 	for _, g := range groups {
 		for i := range g.Offsets {
 			o := &g.Offsets[i]
 			if p, ok := reported[groupPartition{g.Name, o.key()}]; ok {
-				o.Committed = known(p.Committed)
-				o.StartOffset = known(p.LogStart)
-				o.EndOffset = known(p.End)
-				o.Blocked = p.Blocked
-				o.Lag = nil
-				o.LagSeconds = nil
-				if p.Unknown == 0 {
-					o.Lag = new(p.Records)
-					o.LagSeconds = new(int64(p.Seconds))
-				}
+				o.setReported(p)
 			} else {
 				rest = append(rest, o)
 			}
@@ -127,7 +131,49 @@ func (a *Admin) addLag(ctx context.Context, groups []Group, withAge bool) error 
 	for i := range groups {
 		groups[i].sumLag()
 	}
+	return cmp.Or(unlisted, err)
+}
+
+// addNotBegun gives each group a row for the other partitions of its topics. It leaves out a topic that the members no longer read.
+func (a *Admin) addNotBegun(ctx context.Context, groups []Group) error {
+	names := lists.Flat(groups, func(g Group) []string { return g.Topics })
+	if len(names) == 0 {
+		return nil
+	}
+	topics, _, err := a.metadata(ctx, names)
+	partitions := lists.Index(topics, func(t Topic) (string, []Partition) { return t.Name, t.Partitions })
+	for i := range groups {
+		g := &groups[i]
+		listed := setOf(g.Offsets)
+		read := setOf(lists.Flat(g.Members, func(m Member) []TopicPartition { return m.Assigned }))
+		for _, topic := range g.Topics {
+			for _, p := range partitions[topic] {
+				if !listed.Lookup(topic, p.Partition) && (len(read) == 0 || len(read[topic]) > 0) {
+					g.Offsets = append(g.Offsets, GroupOffset{TopicPartition: p.key()})
+				}
+			}
+		}
+		sortByPartition(g.Offsets)
+	}
 	return err
+}
+
+func (o *GroupOffset) setReported(p report.PartitionLag) {
+	o.Committed = known(p.Committed)
+	o.StartOffset = known(p.LogStart)
+	o.EndOffset = known(p.End)
+	o.Blocked = p.Blocked
+	o.fromStart = p.Committed < 0 && p.NotBegun == 0
+	o.Lag = nil
+	o.LagSeconds = nil
+	switch {
+	case p.Unknown > 0:
+	case p.NotBegun > 0:
+		o.NotBegunRecords = new(p.NotBegunRecords)
+	default:
+		o.Lag = new(p.Records)
+		o.LagSeconds = new(int64(p.Seconds))
+	}
 }
 
 type groupPartition struct {
@@ -137,7 +183,7 @@ type groupPartition struct {
 
 // reportedLag returns what Chancery knows; Apache Kafka reports nothing.
 func (a *Admin) reportedLag(ctx context.Context, groups []Group) map[groupPartition]report.PartitionLag {
-	q := report.LagQuery{Partitions: true, Groups: lists.Pick(groups, func(g Group) (string, bool) { return g.Name, len(g.Offsets) > 0 })}
+	q := report.LagQuery{Partitions: true, NotBegun: true, Groups: lists.Pick(groups, func(g Group) (string, bool) { return g.Name, len(g.Offsets) > 0 })}
 	bytes := lists.Sum(q.Groups, func(name string) int { return len(name) + len(`"",`) })
 	if bytes == 0 {
 		return nil
@@ -176,7 +222,11 @@ func (a *Admin) computeLag(ctx context.Context, all []*GroupOffset, withAge bool
 	}
 	a.skipMarkers(ctx, partitions, bounds.End, slowest)
 	for _, o := range all {
-		if o.Committed == nil || o.EndOffset == nil {
+		if o.EndOffset == nil {
+			continue
+		}
+		if o.Committed == nil {
+			o.NotBegunRecords = new(max(0, *o.EndOffset-o.position()))
 			continue
 		}
 		// Only the broker knows what a share group has acknowledged out of order.
@@ -247,13 +297,14 @@ func (a *Admin) addAges(ctx context.Context, partitions []Partition, offsets []*
 	}
 }
 
-// sumLag sets the group's Lag to the sum over its partitions with an offset, and LagSeconds to their maximum. One unknown value makes
+// sumLag sets the group's Lag to the sum over the partitions in which it has a position, and LagSeconds to their maximum. One unknown value makes
 // the total unknown.
 func (g *Group) sumLag() {
 	lag := new(int64)
 	seconds := new(int64)
 	for _, o := range g.Offsets {
-		if o.Committed == nil {
+		g.NotBegunRecords += deref(o.NotBegunRecords)
+		if !o.hasPosition() {
 			continue
 		}
 		lag = sum(lag, o.Lag)

@@ -33,7 +33,7 @@ func (a *Admin) Measure(ctx context.Context, topics []Topic) (missing []string) 
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			p.StartOffset, p.EndOffset = lookup(bounds.Start, p.key()), lookup(bounds.End, p.key())
-			p.SizeBytes = lookup(sizes, replicaKey{p.key(), p.Leader})
+			p.SizeBytes = localSize(sizes, p)
 			part, isTiered := remote[p.key()]
 			p.RemoteBytes = part.Bytes
 			p.RemoteUnknown = isTiered && part.Bytes == nil
@@ -119,10 +119,23 @@ func (a *Admin) LocalSizes(ctx context.Context, topics []Topic) (map[string]*int
 	return lists.Index(topics, func(t Topic) (string, *int64) {
 		total := new(int64)
 		for _, p := range t.Partitions {
-			total = sum(total, lookup(sizes, replicaKey{p.key(), p.Leader}))
+			total = sum(total, localSize(sizes, &p))
 		}
 		return t.Name, total
 	}), err
+}
+
+// localSize returns the size of a partition's largest replica, or nil unless its leader has answered. The leader's own may be far less
+// than the disks hold, since a new replica skips what is in the remote tier.
+func localSize(sizes map[replicaKey]int64, p *Partition) *int64 {
+	size := lookup(sizes, replicaKey{p.key(), p.Leader})
+	if size == nil {
+		return nil
+	}
+	for _, node := range p.Replicas {
+		*size = max(*size, sizes[replicaKey{p.key(), node}])
+	}
+	return size
 }
 
 // OfflineNote says why the figures of topics with offline partitions are unknown; it has no sentence if there are none.
@@ -142,7 +155,7 @@ func UnknownLagNote(isUnknown bool) []string {
 	return []string{"some lag is unknown, because the leader of a partition is down or does not answer"}
 }
 
-// LacksLag reports whether the lag is unknown in a partition in which the group has an offset.
+// LacksLag reports whether the lag is unknown in a partition in which the group has a position.
 func (g *Group) LacksLag() bool {
-	return slices.ContainsFunc(g.Offsets, func(o GroupOffset) bool { return o.Committed != nil && o.Lag == nil })
+	return slices.ContainsFunc(g.Offsets, func(o GroupOffset) bool { return o.hasPosition() && o.Lag == nil })
 }

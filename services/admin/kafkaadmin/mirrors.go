@@ -45,7 +45,7 @@ func SummarizeMirror(row report.Mirror) Mirror {
 	for _, c := range row.Copies {
 		m.LagRecords = sum(m.LagRecords, known(c.CurrentLag()))
 		m.LagSeconds = longest(m.LagSeconds, c.LagMs)
-		if c.Outdated {
+		if c.Outdated || c.Stop != nil {
 			m.CatchUpSeconds = nil
 		} else if c.LagRecords() != 0 {
 			m.CatchUpSeconds = longest(m.CatchUpSeconds, c.CatchUpMs)

@@ -77,7 +77,7 @@ type Partition struct {
 	StartOffset    *int64  `json:"start_offset"`
 	// EndOffset is the high watermark.
 	EndOffset *int64 `json:"end_offset"`
-	// SizeBytes is the size on the leader's disk.
+	// SizeBytes is the size of the largest replica on its disk.
 	SizeBytes *int64 `json:"size_bytes"`
 	// RemoteBytes is the size in the remote tier, part of which may be on the disk too. It is nil unless Chancery tiers the partition.
 	RemoteBytes *int64 `json:"remote_bytes,omitempty"`

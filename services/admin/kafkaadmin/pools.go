@@ -1,11 +1,13 @@
 package kafkaadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/nodepool"
@@ -63,6 +65,24 @@ func (a *Admin) addPools(ctx context.Context, cluster *planner.Cluster, topics [
 		cluster.Topics[i].Pool = poolOf(topics[i].Name)
 	}
 	return err
+}
+
+// PoolMove is what is left to do until a tenant's topics are in their storage pool.
+type PoolMove struct {
+	balance.Assigned
+	Pool nodepool.Name
+	// Paused means that the balancer begins no move.
+	Paused bool
+}
+
+// PoolMove asks the balancer what it takes to bring a tenant's topics into a pool.
+func (a *Admin) PoolMove(ctx context.Context, t report.Tenant, pool nodepool.Name) (PoolMove, error) {
+	assignment := balance.Assignment{Tenant: tenant.Prefix(t.Configs[tenant.PrefixKey]), Pool: pool}
+	status, err := a.Balancer(ctx, &balance.Preview{Assign: &assignment}, 1)
+	if err != nil || status.Assigned == nil {
+		return PoolMove{}, cmp.Or(err, errors.New("the balancer has not said how much there is to copy"))
+	}
+	return PoolMove{*status.Assigned, pool, status.Paused}, nil
 }
 
 // PoolLoad is a pool with the load of its storage nodes.

@@ -98,8 +98,22 @@ func FixedPosition(text string, now time.Time) string {
 	} else if at, _ := ParsePosition(text, now); !isRelative || at.kind != atTime {
 		return text
 	}
-	return t.UTC().Format("2006-01-02T15:04:05.000Z")
+	return t.UTC().Format(fixedLayout)
 }
+
+// EndOfMoment returns where a range must end so that it has all of a time as that is written: a day for a date, a minute for 14:30, and
+// so on. It returns to itself unless from is the same time, since a range does not include its end and would then be empty.
+func EndOfMoment(from, to string, now time.Time) string {
+	start, _ := ParsePosition(from, now) // An error leaves no time.
+	end, _ := ParsePosition(to, now)
+	t, isTime := end.Time()
+	if !isTime || start != end {
+		return to
+	}
+	return t.Add(precisionOf(to)).UTC().Format(fixedLayout)
+}
+
+const fixedLayout = "2006-01-02T15:04:05.000Z"
 
 // Inverted reports whether a range is empty because it begins after its end. Positions of different kinds are compared by their
 // stretches.

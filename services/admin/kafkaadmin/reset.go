@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/saturate"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Reset says where a group's offsets are to go.
@@ -45,8 +46,12 @@ type OffsetChange struct {
 	Skipped  int64  `json:"skipped"`
 	// Clamped is set if the offset that was asked for is outside the log, so that New is the log's start or end.
 	Clamped bool `json:"clamped"`
+	// AtMost is set if a share group has finished records on either side of New, so that Replayed and Skipped are upper bounds.
+	AtMost bool `json:"at_most,omitempty"`
 
-	oldMetadata, newMetadata string
+	oldMetadata, newMetadata, topicID string
+	// finished counts the offsets after Old that a share group is done with.
+	finished int64
 }
 
 // SavedOffsets is the way back from a reset.
@@ -89,7 +94,7 @@ func (a *Admin) PlanReset(ctx context.Context, r Reset) (ResetPlan, error) {
 		case r.To.kind == atOffset && r.To.n > 0:
 			target = r.To.n // Resolve has clamped the offset to the log. offsetChange must do that, so that the preview says so.
 		}
-		plan.Changes = append(plan.Changes, offsetChange(p.key(), old, &target, bounds))
+		plan.Changes = append(plan.Changes, offsetChange(p, old, &target, bounds))
 	}
 	if len(plan.Changes) == 0 {
 		return ResetPlan{}, fmt.Errorf("group %q has no offsets to shift in these partitions", g.Name)
@@ -117,6 +122,12 @@ func (a *Admin) resetScope(ctx context.Context, r Reset) (g Group, partitions []
 	if err := a.checkTenantsTopics(ctx, g, r.Topics); err != nil {
 		return g, nil, bounds, err
 	}
+	if g.Type == ShareGroup {
+		reported := a.reportedLag(ctx, []Group{g})
+		for i, o := range g.Offsets {
+			g.Offsets[i].finished = reported[groupPartition{g.Name, o.key()}].Finished
+		}
+	}
 	partitions, err = a.Partitions(ctx, r.Topics...)
 	if err == nil {
 		bounds, err = a.Bounds(ctx, partitions, ReadUncommitted)
@@ -142,20 +153,37 @@ func (a *Admin) checkTenantsTopics(ctx context.Context, g Group, selections []Se
 	return fmt.Errorf("group %q is a tenant's, but topic %q is not: write %q", g.Name, prefix.Cut(found[0].Name), found[0].Name)
 }
 
-func offsetChange(tp TopicPartition, old GroupOffset, target *int64, bounds Bounds) OffsetChange {
-	c := OffsetChange{TopicPartition: tp, Old: old.Committed, oldMetadata: old.Metadata}
+func offsetChange(p Partition, old GroupOffset, target *int64, bounds Bounds) OffsetChange {
+	tp := p.key()
+	c := OffsetChange{TopicPartition: tp, Old: old.Committed, oldMetadata: old.Metadata, topicID: uuid.UUID(p.TopicID).String(), finished: old.finished}
 	if target == nil {
 		return c
 	}
 	c.New = new(bounds.clamp(tp, *target))
 	c.Clamped = *c.New != *target
 	if c.Old != nil {
-		moved := *c.New - bounds.clamp(tp, *c.Old)
-		c.Replayed = max(0, -moved)
-		c.Skipped = max(0, moved)
+		c.count(bounds.clamp(tp, *c.Old), bounds.End[tp])
 	}
 	return c
 }
+
+// count sets Replayed and Skipped, given the group's position and the end of the log. A share group reads its finished records again if
+// they are at or after New, and does not skip them if they are before it. For example, one that is at offset 2 and has finished 3 to 99
+// reads 99 records again from offset 0. Only their number is known here, and not their offsets.
+func (c *OffsetChange) count(position, end int64) {
+	finished := min(c.finished, end-position)
+	passed := *c.New - position
+	if passed <= 0 {
+		c.Replayed = finished - passed
+		return
+	}
+	c.Replayed = min(finished, end-*c.New)
+	c.Skipped = passed - (finished - c.Replayed)
+	c.AtMost = c.Replayed > 0
+}
+
+// Removes reports whether the group loses its offset in the partition.
+func (c OffsetChange) Removes() bool { return c.Old != nil && c.New == nil }
 
 // Saved returns the offsets that the plan replaces.
 func (p ResetPlan) Saved() SavedOffsets {
@@ -175,35 +203,9 @@ func (p ResetPlan) Targets() SavedOffsets {
 	return targets
 }
 
-// PlanBetween rebuilds a plan from the results of its Saved and Targets, without asking the cluster. It reports false unless both have the
-// same partitions.
-func PlanBetween(saved, targets SavedOffsets) (_ ResetPlan, ok bool) {
-	plan := ResetPlan{Group: saved.Group, Type: saved.Type}
-	to := indexOf(targets.Offsets)
-	for _, from := range saved.Offsets {
-		target := to[from.key()]
-		if from.Offset == nil || target.Offset == nil {
-			return plan, false
-		}
-		c := OffsetChange{TopicPartition: from.key(), Old: known(*from.Offset), New: known(*target.Offset), oldMetadata: from.Metadata, newMetadata: target.Metadata}
-		if c.Old != nil && c.New != nil {
-			c.Replayed = max(0, *c.Old-*c.New)
-			c.Skipped = max(0, *c.New-*c.Old)
-		}
-		plan.Changes = append(plan.Changes, c)
-	}
-	sortByPartition(plan.Changes)
-	return plan, len(plan.Changes) > 0 && len(plan.Changes) == len(targets.Offsets)
-}
-
-// Idle reports whether the group has the plan's offsets already.
+// Idle reports whether the plan changes nothing, because the group has its offsets already.
 func (p ResetPlan) Idle() bool {
-	return !slices.ContainsFunc(p.Changes, func(c OffsetChange) bool { return !sameOffset(c.Old, c.New) })
-}
-
-// SameOffsets reports whether two changes move one partition from the same offset to the same offset.
-func (c OffsetChange) SameOffsets(other OffsetChange) bool {
-	return c.TopicPartition == other.TopicPartition && sameOffset(c.Old, other.Old) && sameOffset(c.New, other.New)
+	return !slices.ContainsFunc(p.Changes, func(c OffsetChange) bool { return !sameOffset(c.Old, c.New) || c.finished > 0 })
 }
 
 func sameOffset(a, b *int64) bool { return (a == nil) == (b == nil) && deref(a) == deref(b) }
@@ -220,14 +222,15 @@ func (a *Admin) PlanRestore(ctx context.Context, saved SavedOffsets) (ResetPlan,
 	if r.Group == "" || len(r.Topics) == 0 || len(indexOf(saved.Offsets)) < len(saved.Offsets) {
 		return ResetPlan{}, errors.New("saved offsets need a group and at least one partition, each listed once")
 	}
-	g, _, bounds, err := a.resetScope(ctx, r)
+	g, partitions, bounds, err := a.resetScope(ctx, r)
 	if err != nil {
 		return ResetPlan{}, err
 	}
 	plan := ResetPlan{Group: g.Name, Type: g.Type, MustStop: g.Members}
 	current := indexOf(g.Offsets)
+	byKey := indexOf(partitions)
 	for _, o := range saved.Offsets {
-		c := offsetChange(o.key(), current[o.key()], known(*o.Offset), bounds)
+		c := offsetChange(byKey[o.key()], current[o.key()], known(*o.Offset), bounds)
 		c.newMetadata = o.Metadata
 		plan.Changes = append(plan.Changes, c)
 	}
@@ -283,11 +286,10 @@ func (a *Admin) ApplyReset(ctx context.Context, plan ResetPlan) error {
 // removals returns the offsets to delete before the new ones are written. A share group's offsets can be deleted only for a whole topic. So
 // if one partition loses its offset, all of the topic's are deleted, and the others are then written again.
 func (p ResetPlan) removals() (remove []Selection) {
-	removed := func(c OffsetChange) bool { return c.Old != nil && c.New == nil }
 	for topic, changes := range byTopic(p.Changes) {
-		whole := p.Type == ShareGroup && slices.ContainsFunc(changes, removed)
+		whole := p.Type == ShareGroup && slices.ContainsFunc(changes, OffsetChange.Removes)
 		for _, c := range changes {
-			if removed(c) || (whole && c.Old != nil) {
+			if c.Removes() || (whole && c.Old != nil) {
 				remove = append(remove, Selection{topic, []int32{c.Partition}})
 			}
 		}

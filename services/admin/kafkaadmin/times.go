@@ -43,6 +43,19 @@ func parseTime(text string, now time.Time) (time.Time, bool) {
 	return t, err == nil
 }
 
+// precisionOf returns the unit of the last part that a time has as it is written.
+func precisionOf(text string) time.Duration {
+	switch parts := datePattern.FindStringSubmatch(strings.ToUpper(strings.Join(strings.Fields(text), " "))); {
+	case parts == nil, len(parts[3]) > len(":00"):
+		return time.Millisecond
+	case parts[3] != "":
+		return time.Second
+	case parts[2] != "":
+		return time.Minute
+	}
+	return 24 * time.Hour
+}
+
 // parseTimeAgo reads "-10m" and "10 min ago".
 func parseTimeAgo(text string, now time.Time) (time.Time, bool) {
 	length, isAgo := strings.CutPrefix(text, "-")

@@ -34,6 +34,9 @@ func (t Transaction) Open() bool {
 	return slices.Contains([]string{"Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"}, t.State)
 }
 
+// Abortable reports whether the transaction is open, and its outcome is not decided yet.
+func (t Transaction) Abortable() bool { return t.State == "Ongoing" }
+
 // WritesTo reports whether the transaction has a partition of a topic.
 func (t Transaction) WritesTo(topic string) bool {
 	return slices.ContainsFunc(t.Partitions, func(p TopicPartition) bool { return p.Topic == topic })
@@ -247,15 +250,39 @@ func (a *Admin) PlanAbort(ctx context.Context, tp TopicPartition, startOffset in
 
 // Terminate fences the producer of a transactional id, which aborts its open transaction in all partitions.
 func (a *Admin) Terminate(ctx context.Context, id string) error {
-	// InitProducerId would create an id that does not exist.
-	found, err := a.Transactions(ctx, id)
-	if len(found) == 0 {
-		return cmp.Or[error](err, kerr.TransactionalIDNotFound)
-	}
+	return a.terminate(ctx, id, func(Transaction) bool { return true })
+}
+
+// ErrEnded refuses to terminate another transaction than the one that was meant.
+var ErrEnded = errors.New("the transaction has ended")
+
+// TerminateStarted is Terminate for the transaction that began at a time. It fails with ErrEnded unless that one is still open.
+func (a *Admin) TerminateStarted(ctx context.Context, id string, started time.Time) error {
+	isFirstLook := true
+	return a.terminate(ctx, id, func(t Transaction) bool {
+		// The first request aborts the transaction, and another one that follows its markers completes the fence.
+		isAborted := !isFirstLook && slices.Contains([]string{"PrepareEpochFence", "PrepareAbort", "CompleteAbort"}, t.State)
+		isFirstLook = false
+		return t.Started != nil && t.Started.Equal(started) && (t.Abortable() || isAborted)
+	})
+}
+
+// terminate asks isMeant before each request. The coordinator refuses those while a commit writes its markers, and the first one after
+// that would hit the producer's next transaction.
+func (a *Admin) terminate(ctx context.Context, id string, isMeant func(Transaction) bool) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID = &id
-	req.TransactionTimeoutMillis = min(found[0].TimeoutMs, int32(time.Minute.Milliseconds()))
+	req.TransactionTimeoutMillis = int32(time.Minute.Milliseconds())
 	for {
+		// InitProducerId would create an id that does not exist.
+		found, err := a.Transactions(ctx, id)
+		if len(found) == 0 {
+			return cmp.Or[error](err, kerr.TransactionalIDNotFound)
+		}
+		if !isMeant(found[0]) {
+			return about("transactional id", id, ErrEnded)
+		}
+		req.TransactionTimeoutMillis = min(req.TransactionTimeoutMillis, found[0].TimeoutMs)
 		resp, err := req.RequestWith(ctx, a.client)
 		if err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/principal"
@@ -30,11 +31,28 @@ func CheckUserName(written string) error {
 	return nil
 }
 
+// CheckNewUser finds a name for which no ACL could be written, or that was not meant as a name. It may begin with a tenant's.
+func CheckNewUser(name string) error {
+	switch own := withoutTenant(name); own {
+	case "":
+		return fmt.Errorf("%q names a tenant, but no user: expected a name such as @acme/shop", name)
+	case acl.Wildcard:
+		return fmt.Errorf("%q does not mean all users: only ACLs and quotas take a * for that, so none could name this user alone", name)
+	default:
+		return CheckUserName(own)
+	}
+}
+
+// DefaultEntity is how files and forms name the default user, client id or address of a quota.
+const DefaultEntity = "<default>"
+
 // NameCheck finds the quotas and ACLs that would match no client. Only the form of a name leads to a refusal. One that merely
 // resembles a user's gets a warning, because a certificate or an OAuth token needs no user.
 type NameCheck struct {
 	// users has the users with a password, by their skeleton.
 	users map[string][]string
+	// superUsers are principals.
+	superUsers []string
 }
 
 // NameCheck knows the users that the client may list, and those that are about to be created.
@@ -42,11 +60,19 @@ func (a *Admin) NameCheck(ctx context.Context, planned ...string) NameCheck {
 	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
 	defer cancel()
 	var credentials []Credential
+	var superUsers []string
 	if _, may := a.MayDescribeCluster(ctx); may {
 		credentials, _ = a.Credentials(ctx) // Without them, only the form of a name is checked.
+		superUsers = a.SuperUsers(ctx)
 	}
 	existing := lists.Map(credentials, func(c Credential) string { return c.User })
-	return NameCheck{lists.Group(slices.Concat(existing, planned), skeleton)}
+	return NameCheck{lists.Group(slices.Concat(existing, planned), skeleton), superUsers}
+}
+
+// SuperUsers returns the principals to which no ACL applies. There are none if the cluster does not tell, as Apache Kafka does not.
+func (a *Admin) SuperUsers(ctx context.Context) []string {
+	result, _ := report.SuperUsers.Get(ctx, a.client, report.Query{})
+	return result.Rows
 }
 
 // skeleton is the same for names that differ only in case and separators. Other near names, such as app1 and app2, are usually meant.
@@ -78,7 +104,11 @@ func (c NameCheck) ACL(r ACL, along ...ACL) Objection {
 	if o.Refusal != nil && r.Permission == kmsg.ACLPermissionTypeDeny {
 		return Objection{Refusal: fmt.Errorf("this denial would stop nobody: %w", o.Refusal)}
 	}
-	return Objection{Warning: cmp.Or(o.Refusal, o.Warning)}
+	if r.Permission == kmsg.ACLPermissionTypeDeny && slices.Contains(c.superUsers, r.Principal) {
+		const text = "this denial does not stop %q, because no ACL applies to a super user: give its clients another user, or take it out of super.users"
+		return Objection{Warning: fmt.Errorf(text, r.Principal), Futile: true}
+	}
+	return Objection{Warning: cmp.Or(o.Refusal, o.Warning), Futile: o.Refusal != nil}
 }
 
 // neededOperations has those that some request needs on a kind of resource, as bit sets.
@@ -124,6 +154,11 @@ func (c NameCheck) Quota(e QuotaEntity) Objection {
 	if o.Refusal == nil && !isTenantsDefault(id) {
 		o.Refusal = checkLiteral("client id", withoutTenant(id))
 	}
+	if o.Refusal == nil && (withoutTenant(user) == DefaultEntity || withoutTenant(id) == DefaultEntity) {
+		const text = "this quota applies only to a client that is called %s: write @TENANT/* for a tenant's default, and --default-user or " +
+			"--default-client-id for the cluster's"
+		return Objection{Warning: fmt.Errorf(text, DefaultEntity), Futile: true}
+	}
 	if o.Refusal == nil {
 		return o
 	}
@@ -132,6 +167,27 @@ func (c NameCheck) Quota(e QuotaEntity) Objection {
 		remedy = "; for all names set the default, with --default-user or --default-client-id, or as <default> in a file or a form"
 	}
 	return Objection{Refusal: fmt.Errorf("this quota would apply to nobody: %w%s", o.Refusal, remedy)}
+}
+
+// CheckQuota is NameCheck.Quota, and also warns of a client id that tenants' clients are using. Lists show those ids without their
+// tenants, but a quota must name the tenant.
+func (a *Admin) CheckQuota(ctx context.Context, e QuotaEntity) Objection {
+	o := a.NameCheck(ctx).Quota(e)
+	id := deref(e[tenantname.ClientIDPart])
+	if o.Refusal != nil || o.Warning != nil || id == "" || withoutTenant(id) != id || deref(e[tenantname.UserPart]) != "" {
+		return o
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	if _, may := a.MayDescribeCluster(ctx); !may {
+		return o
+	}
+	clients, _ := report.Clients.Get(ctx, a.client, report.ClientsQuery{ClientID: id}) // It is only a hint.
+	if c, found := lists.Find(clients.Rows, func(c report.Client) bool { return tenant.PrefixOfPrincipal(c.Principal) != "" }); found {
+		o.Warning = fmt.Errorf("a quota for the client id %q applies only outside tenants; for the tenant's client with that id, write %q",
+			id, tenant.PrefixOfPrincipal(c.Principal).Add(id))
+	}
+	return o
 }
 
 // withoutTenant takes a stored name, or a written one whose tenant does not exist yet.

@@ -9,7 +9,7 @@ import (
 )
 
 func TestQuotasAndDenialsForNobodyAreRefused(t *testing.T) {
-	names := NameCheck{lists.Group([]string{"billing-app", "odd*"}, skeleton)}
+	names := NameCheck{users: lists.Group([]string{"billing-app", "odd*"}, skeleton)}
 	outcome := func(o Objection) string {
 		switch {
 		case o.Refusal != nil:

@@ -40,9 +40,23 @@ func (f *Fit) CheckSchemas(ctx context.Context, r *kgo.Record) (misfits []Misfit
 		} else if subject != "" {
 			reason := "the " + string(part) + " is not encoded with the schema " + subject + ", so the topic's consumers may fail on it"
 			misfits = append(misfits, Misfit{Kind: Unencoded, Reason: reason, Part: part, Subject: subject})
+		} else if !f.Sparing && f.newestAreEncoded(ctx, part) {
+			reason := "the " + string(part) + " is not encoded with a schema, and those of the topic's newest records are, so its consumers may fail on it"
+			misfits = append(misfits, Misfit{Kind: Unreadable, Reason: reason, Part: part})
 		}
 	}
 	return misfits
+}
+
+// newestAreEncoded finds the schemas of a topic whose subjects are named after its records, as with RecordNameStrategy.
+func (f *Fit) newestAreEncoded(ctx context.Context, part browse.Part) bool {
+	others := f.newestWith(ctx, part)
+	return len(others) > 0 && !slices.ContainsFunc(others, func(r *kgo.Record) bool { return !f.schemasOf(part).IsEncoded(ctx, r) })
+}
+
+// newestWith returns those of the newest records that have a key, or a value.
+func (f *Fit) newestWith(ctx context.Context, part browse.Part) []*kgo.Record {
+	return lists.Filter(f.newest(ctx), func(r *kgo.Record) bool { return *part.Of(r) != nil })
 }
 
 // unreadable says why the consumers may fail on a key or value that names a schema, or returns "". Without a subject, that is so if
@@ -54,7 +68,7 @@ func (f *Fit) unreadable(ctx context.Context, r *kgo.Record, part browse.Part, s
 		if !schemas.IsEncoded(ctx, r) {
 			return ""
 		}
-		others := lists.Filter(f.newest(ctx), func(other *kgo.Record) bool { return *part.Of(other) != nil })
+		others := f.newestWith(ctx, part)
 		if len(others) == 0 || slices.ContainsFunc(others, part.NamesSchema) {
 			return ""
 		}

@@ -60,7 +60,7 @@ func usersSet(f *pflag.FlagSet) session.Command {
 			if *revoke {
 				return revokePassword(ctx, s, args[0], password, *iterations)
 			}
-			s.Warn(kafkaadmin.CheckUserName(args[0]))
+			s.Warn(kafkaadmin.CheckNewUser(args[0]))
 			if s.DryRun {
 				return s.DoneUnless(precheckUser(ctx, s, args[0]), "USER", session.StatusValid, args[0])
 			}

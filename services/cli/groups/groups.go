@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/flags"
 	"chancery.example/chancery.git/services/cli/output"
 	"chancery.example/chancery.git/services/cli/session"
@@ -63,6 +64,7 @@ func groupsList(f *pflag.FlagSet) session.Command {
 			case "behind":
 				output.LargestFirst(groups, func(g kafkaadmin.Group) *int64 { return g.LagSeconds })
 			}
+			defer noteNotBegun(s, groups)
 			return session.List(s, "groups", output.Map(groups, func(g kafkaadmin.Group) kafkaadmin.GroupSummary { return g.GroupSummary }), err, groupHeader, groupRow)
 		},
 	}
@@ -70,6 +72,18 @@ func groupsList(f *pflag.FlagSet) session.Command {
 
 func warnOfUnknownLag(s *session.Session, groups []kafkaadmin.Group) {
 	s.WarnMissing(kafkaadmin.UnknownLagNote(slices.ContainsFunc(groups, func(g kafkaadmin.Group) bool { return g.LacksLag() })))
+}
+
+// noteNotBegun keeps a lag of 0 from passing for a group that has read everything.
+func noteNotBegun(s *session.Session, groups []kafkaadmin.Group) {
+	const maxNamed = 5
+	groups = lists.Filter(groups, func(g kafkaadmin.Group) bool { return g.NotBegunRecords > 0 })
+	for _, g := range groups[:min(len(groups), maxNamed)] {
+		s.Note("Group %q has not begun some partitions, whose %s LAG leaves out.", tenantname.Name(g.Name), phrase.Count(g.NotBegunRecords, "record"))
+	}
+	if len(groups) > maxNamed {
+		s.Note("That is also so for %s: see not_begun_records in -o json.", phrase.Count(len(groups)-maxNamed, "other group"))
+	}
 }
 
 // checkTopicKnown looks up a topic's name or a pattern, only for the error.
@@ -85,7 +99,8 @@ func checkTopicKnown(ctx context.Context, s *session.Session, nameOrPattern stri
 func groupsDescribe(*pflag.FlagSet) session.Command {
 	return session.Command{
 		Use: "describe GROUP...", Short: "Show the members of groups, and their lag in each partition",
-		Long:     session.PatternHelp + "\n" + lagHelp + "\nEND is the last stable offset. For a share group, COMMITTED is its start offset.",
+		Long: session.PatternHelp + "\n" + lagHelp + "\nEND is the last stable offset. For a share group, COMMITTED is its start offset.\n" +
+			"A LAG in parentheses is what a partition holds that the group has not begun, and is not in the group's total.",
 		Examples: []string{"groups describe billing", "groups describe billing -o json | jq .lag"}, Complete: session.GroupNames,
 		Run: session.After((*session.Session).FindGroups, func(ctx context.Context, s *session.Session, f session.Found) error {
 			groups, err := session.ForEach(ctx, f, func(name string) (kafkaadmin.Group, error) { return s.Admin.Group(ctx, name) })
@@ -104,7 +119,15 @@ func groupTables(g kafkaadmin.Group) []output.Table {
 	clients := lists.Index(g.Members, func(m kafkaadmin.Member) (string, string) { return m.ID, m.ClientID + "@" + m.Host })
 	offsets := output.TableOf(g.Offsets, "PARTITION COMMITTED END LAG BEHIND CLIENT | START MEMBER METADATA", func(o kafkaadmin.GroupOffset) output.Row {
 		readers := slices.Compact(output.Map(o.Members, func(id string) string { return clients[id] }))
-		return output.Row{o.Shown(), o.Committed, o.EndOffset, o.Lag, output.Age(output.OrUnknown(o.LagSeconds)), readers, o.StartOffset, o.Members, o.Metadata}
+		committed := any(o.Committed)
+		lag := any(o.Lag)
+		if o.Committed == nil {
+			committed = "not-begun"
+		}
+		if o.NotBegunRecords != nil {
+			lag = fmt.Sprintf("(%d)", *o.NotBegunRecords)
+		}
+		return output.Row{o.Shown(), committed, o.EndOffset, lag, output.Age(output.OrUnknown(o.LagSeconds)), readers, o.StartOffset, o.Members, o.Metadata}
 	})
 	members := output.TableOf(g.Members, "MEMBER CLIENT HOST INSTANCE ASSIGNED", func(m kafkaadmin.Member) output.Row {
 		return output.Row{m.ID, m.ClientID, m.Host, m.InstanceID, output.PartitionList(m.Assigned)}

@@ -258,6 +258,9 @@ func applyResets(ctx context.Context, s *session.Session, file string, f session
 		}
 		blocked = errors.Join(blocked, s.HandlePrecheck(forecast))
 	}
+	if i := slices.IndexFunc(plans, func(p kafkaadmin.ResetPlan) bool { return p.Irreversible() != "" }); i >= 0 {
+		s.Note("%s", plans[i].Irreversible())
+	}
 	var outcomes []resetOutcome
 	var undo []string
 	var failure error
@@ -267,7 +270,7 @@ func applyResets(ctx context.Context, s *session.Session, file string, f session
 			return fmt.Errorf("nothing was changed: %w", err)
 		}
 		if err == nil && s.Execute {
-			if saved != "" { // The undo is offered even if the reset fails, since it may have changed some partitions.
+			if saved != "" && plan.Irreversible() == "" { // The undo is offered even if the reset fails, since it may have changed some partitions.
 				undo = append(undo, s.Suggest("chancery groups restore "+shell.Word(saved)+" --execute"))
 			}
 			err = s.Admin.ApplyReset(ctx, plan)
@@ -304,10 +307,7 @@ func printResets(s *session.Session, f session.Found, outcomes []resetOutcome) e
 		for _, c := range o.Changes {
 			replayed += c.Replayed
 			skipped += c.Skipped
-			r := output.Row{c.Shown(), c.Old, c.New, c.Replayed, c.Skipped, ""}
-			if c.Clamped {
-				r[len(r)-1] = "the nearest offset in the log"
-			}
+			r := output.Row{c.Shown(), c.Old, c.New, c.Replayed, c.Skipped, noteOn(c)}
 			if f.Several {
 				r = append(output.Row{tenantname.Name(o.Group)}, r...)
 			}
@@ -316,4 +316,16 @@ func printResets(s *session.Session, f session.Found, outcomes []resetOutcome) e
 	}
 	defer s.Note("In all, %s to read again and %d to skip.", phrase.Count(replayed, "offset"), skipped)
 	return s.Print(data, changes)
+}
+
+func noteOn(c kafkaadmin.OffsetChange) string {
+	switch {
+	case c.Removes():
+		return "the offset is removed"
+	case c.AtMost:
+		return "both counts are upper bounds"
+	case c.Clamped:
+		return "the nearest offset in the log"
+	}
+	return ""
 }

@@ -109,12 +109,16 @@ func balancerStatus(*pflag.FlagSet) session.Command {
 			}
 			summary := output.Fields("MODE RUNNING PLANNED TO-COPY RATE TIME-LEFT",
 				output.Row{mode, len(v.Running), plannedTotal(&v.Status).Moves, phrase.SizeCell(v.BytesToCopy()), output.PerSecond(v.BytesPerSec), output.Estimate(v.SecondsLeft)})
-			header, cells := session.WithPools(v.Nodes, poolOfBalance, "NODE STATE ZONE REPLICAS SHARE LEADERS SIZE TRAFFIC DISK-USED | LEAVING-BY", func(n balance.NodeBalance) output.Row {
+			header, cells := session.WithPools(v.Nodes, poolOfBalance, "NODE STATE ZONE REPLICAS SHARE PREFERRED-LEADERS SIZE TRAFFIC DISK-USED | LEAVING-BY", func(n balance.NodeBalance) output.Row {
 				used := ""
 				if n.TotalBytes > 0 {
 					used = output.Percent(1 - float64(n.FreeBytes)/float64(n.TotalBytes))
 				}
-				return output.Row{n.ID, n.State, n.Rack, n.Now.Replicas, n.Share.Replicas, n.Now.Leaders, phrase.SizeCell(n.Now.Bytes), output.PerSecond(n.Now.LeaderBytesPerSec), used, n.LeavingBy}
+				traffic := ""
+				if !n.Down { // The balancer counts a partition's traffic for its preferred leader, whoever leads it.
+					traffic = output.PerSecond(n.Now.LeaderBytesPerSec)
+				}
+				return output.Row{n.ID, n.ShownState(), n.Rack, n.Now.Replicas, n.Share.Replicas, n.Now.Leaders, phrase.SizeCell(n.Now.Bytes), traffic, used, n.LeavingBy}
 			})
 			nodes := output.TableOf(v.Nodes, header, cells)
 			running := output.TableOf(v.Running, "PARTITION FROM TO TO-COPY RATE TIME-LEFT REASON", func(r balance.Running) output.Row {
@@ -199,11 +203,11 @@ func printPlan(s *session.Session, v *balanceView, imagined bool) error {
 	moves := output.TableOf(v.Moves, "PARTITION FROM TO TO-COPY REASON | GOAL URGENCY WAITS", func(m balance.Move) output.Row {
 		return output.Row{moveName(&m), m.From, moveTarget(&m), phrase.SizeCell(m.Bytes), m.Reason, m.Goal, m.Urgency, m.Waits}
 	})
-	header, cells := session.WithPools(v.Nodes, poolOfBalance, "NODE STATE ZONE REPLICAS AFTER LEADERS AFTER SIZE AFTER", func(n balance.NodeBalance) output.Row {
+	header, cells := session.WithPools(v.Nodes, poolOfBalance, "NODE STATE ZONE REPLICAS AFTER PREFERRED-LEADERS AFTER SIZE AFTER", func(n balance.NodeBalance) output.Row {
 		if n.Imagined {
 			n.State = "imagined"
 		}
-		return output.Row{n.ID, n.State, n.Rack, n.Now.Replicas, n.After.Replicas, n.Now.Leaders, n.After.Leaders, phrase.SizeCell(n.Now.Bytes), phrase.SizeCell(n.After.Bytes)}
+		return output.Row{n.ID, n.ShownState(), n.Rack, n.Now.Replicas, n.After.Replicas, n.Now.Leaders, n.After.Leaders, phrase.SizeCell(n.Now.Bytes), phrase.SizeCell(n.After.Bytes)}
 	})
 	nodes := output.TableOf(v.Nodes, header, cells)
 	if err := s.Print(*v, moves, nodes, obstacleTable(v.Obstacles)); err != nil {

@@ -110,7 +110,7 @@ func quotasSet(f *pflag.FlagSet) session.Command {
 				}
 				values[key] = &value
 			}
-			if err := s.HandleObjections(s.Admin.NameCheck(ctx).Quota(entity)); err != nil {
+			if err := s.HandleObjections(s.Admin.CheckQuota(ctx, entity)); err != nil {
 				return err
 			}
 			if err := alterQuotas(ctx, s, entity, values, "set"); err != nil {

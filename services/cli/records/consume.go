@@ -220,6 +220,8 @@ func scanAll(ctx context.Context, s *session.Session, selections []kafkaadmin.Se
 		s.Say(invertedWarning)
 	} else if all.Scanned == 0 && all.offsets > all.Deleted {
 		s.Note("No records in %s, only transaction markers and aborted or compacted records; start earlier with --from.", phrase.Count(all.offsets, "offset"))
+	} else if _, endsAtTime := q.To.Time(); all.Scanned == 0 && endsAtTime {
+		s.Note("No records in this range, which ends at the first record from --to on. If timestamps are out of order, use --filter on record.timestamp.")
 	} else if all.Scanned == 0 {
 		s.Note("No records in this range; --follow waits for new ones.")
 	} else {

@@ -7,7 +7,6 @@ import (
 
 	"chancery.example/chancery.git/services/base/phrase"
 	"chancery.example/chancery.git/services/cli/session"
-	"chancery.example/chancery.git/services/extensions/balance"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 	"chancery.example/chancery.git/services/kafka/nodepool"
@@ -26,18 +25,16 @@ func DescribeMove(ctx context.Context, s *session.Session, t report.Tenant, chan
 	if changes.Get(tenant.StoragePoolKey) == "" || t.Topics == 0 || s.Port.Used() {
 		return
 	}
-	assignment := balance.Assignment{Tenant: tenant.Prefix(t.Configs[tenant.PrefixKey]), Pool: nodepool.Of(changes.Get(tenant.StoragePoolKey))}
-	status, err := s.Admin.Balancer(ctx, &balance.Preview{Assign: &assignment}, 1)
-	if err != nil || status.Assigned == nil {
+	move, err := s.Admin.PoolMove(ctx, t, nodepool.Of(changes.Get(tenant.StoragePoolKey)))
+	if err != nil {
 		s.Say("warning: the balancer has not said how much there is to copy; see %s", s.Suggest("chancery balancer status"))
 		return
 	}
-	s.Say("To move %s to pool %s: %s, with %s to copy.", t.Name, assignment.Pool,
-		phrase.Count(status.Assigned.Replicas, "replica"), phrase.Size(status.Assigned.Bytes))
-	for _, warning := range status.Assigned.Warnings {
+	s.Say("To move %s to pool %s: %s, with %s to copy.", t.Name, move.Pool, phrase.Count(move.Replicas, "replica"), phrase.Size(move.Bytes))
+	for _, warning := range move.Warnings {
 		s.Say("warning: %s", warning)
 	}
-	if status.Paused {
+	if move.Paused {
 		s.Say("warning: the balancer is paused, so nothing moves before: %s", s.Suggest("chancery balancer resume"))
 	}
 }

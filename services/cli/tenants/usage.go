@@ -36,9 +36,9 @@ func tenantsUsage(*pflag.FlagSet) session.Command {
 
 func limitRow(u report.Usage) output.Row {
 	if u.Limit == 0 {
-		return output.Row{u.Tenant, u.Key, amount(u.Key, u.Used), tenant.Unlimited, nil, u.Unit, nil}
+		return output.Row{u.Tenant, u.Key, usedAmount(u), tenant.Unlimited, nil, u.Unit, nil}
 	}
-	return output.Row{u.Tenant, u.Key, amount(u.Key, u.Used), amount(u.Key, u.Limit), kafkaadmin.UsedPercent(u), u.Unit, u.Default}
+	return output.Row{u.Tenant, u.Key, usedAmount(u), amount(u.Key, u.Limit), kafkaadmin.UsedPercent(u), u.Unit, u.Default}
 }
 
 func usageByTenant(rows []report.Usage) [][]report.Usage {
@@ -53,7 +53,7 @@ func tenantUsageRow(limits []report.Usage) output.Row {
 	used := map[tenant.Limit]string{}
 	for _, u := range limits {
 		if l, known := tenant.LimitOf(u.Key); known {
-			used[l] = amount(u.Key, u.Used)
+			used[l] = usedAmount(u)
 		}
 	}
 	cells := output.Row{
@@ -72,6 +72,13 @@ func percentOfLimit(u report.Usage) float64 {
 		return 0
 	}
 	return 100 * float64(u.Used) / float64(u.Limit)
+}
+
+func usedAmount(u report.Usage) string {
+	if !kafkaadmin.IsKnown(u) {
+		return "?"
+	}
+	return kafkaadmin.BoundMark(u) + amount(u.Key, u.Used)
 }
 
 // amount formats a number in the unit of a limit.

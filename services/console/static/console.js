@@ -165,6 +165,10 @@ addEventListener("submit", (event) => {
   // This page may itself be the answer to a form. Back must open its address, or the browser would ask to send that form again.
   history.replaceState(history.state, "");
 });
+addEventListener("click", (event) => {
+  // The same holds for a link that leads away from such a page.
+  if (/** @type {Element} */ (event.target).closest("a[href]")) history.replaceState(history.state, "");
+});
 addEventListener("pagehide", () => {
   submitted = -Infinity;
   root.classList.remove("loading");

@@ -2,6 +2,7 @@ package console
 
 import (
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,5 +27,15 @@ func TestTheConsoleShowsWhoHasUsedUpATenantsConnections(t *testing.T) {
 		_, err = conn.Read(make([]byte, 1))
 		testkit.Must(t, err)
 	}
-	visit(t, c.url, nil).await("/connections?q=leak", "and others")
+	v := visit(t, c.url, nil)
+	v.await("/connections?q=leak", "and others")
+	if above, _, _ := strings.Cut(v.get("/connections?q=leak").body, `class="two-lines"`); !strings.Contains(above, "Most connections") {
+		t.Error("got the list first, want the sums above it")
+	}
+
+	c.Run("tenants alter acme max.connections=10")
+	for range 5 { // The page's own connections would count only if a gateway reported while it was loading.
+		v.await("/tenants?name=acme", "Connections 2 10")
+	}
+	wantText(t, c.Shell().Run("chancery quotas set --client-id leak-1 producer_byte_rate=1MB"), `write "@acme/leak-1"`)
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"html"
 	"regexp"
 	"strings"
 	"testing"
@@ -33,10 +34,18 @@ func TestADeletedTopicLendsNoFigures(t *testing.T) {
 	if got := v.get("/tiering/archive"); strings.Count(got.body, "<tr>") != 3 {
 		t.Errorf("got %s, want a row for each of two partitions", got.text)
 	}
-	v.get("/tiering/archive?deleted=on").want(200, "deleted topic", size, "!Go to the topic")
+	deletedLinks := regexp.MustCompile(`/tiering/archive\?deleted=[^"]*`)
+	first := html.UnescapeString(deletedLinks.FindString(v.get("/tiering").body))
+	v.get(first).want(200, "deleted topic", size, "!Go to the topic")
 	v.get("/topics").want(200, " B remote", "!"+size+" remote")
 	if out := c.Run("tiering status"); !strings.Contains(out, "the topic is deleted, and the store still has "+size) {
 		t.Errorf("tiering status has printed %q, want the deleted topic's %s", out, size)
+	}
+
+	c.Run("topics delete archive")
+	v.await("/tiering", "Tiered topics 0")
+	if got := v.get(first).want(200, size); strings.Count(got.body, "<tr>") != 2 {
+		t.Errorf("got %s, want only the partition of the topic that was deleted first", got.text)
 	}
 }
 

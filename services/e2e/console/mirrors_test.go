@@ -51,7 +51,7 @@ func TestMirrors(t *testing.T) {
 	_, err := source.AdminClient.DeleteTopic(t.Context(), "payments")
 	check(t, err)
 	wait.For(t, "the stop", func() bool { return strings.Contains(v.get("/mirrors").text, "payments old stopped") })
-	v.get("/mirrors/payments").want(200, "deleted: The source no longer has the topic.", "chancery mirrors resync -- payments")
+	v.get("/mirrors/payments").want(200, "deleted: The source no longer has the topic.", "Time left –", "chancery mirrors failover payments", "!resync")
 
 	source.topic("refunds", 1)
 	testkit.CreateTenant(t, c.Admin, "acme")

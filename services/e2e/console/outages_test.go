@@ -342,6 +342,7 @@ func (o *outages) wantDrainShown() {
 	o.v.get("/balance").want(200, "paused", "!Left to copy 0 B")
 	o.Run("balancer resume")
 	o.v.await("/nodes", "Node 2 drained It can be stopped")
+	o.v.await("/balance", "Node 2 drained")
 	if out := o.Run("nodes list"); !regexp.MustCompile(`(?m)^2 +drained`).MatchString(out) {
 		o.t.Errorf("nodes list has printed %q, want node 2 as drained", out)
 	}

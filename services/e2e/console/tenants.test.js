@@ -49,6 +49,8 @@ scenario("the operator creates a tenant, and copies its settings", async (page) 
   await click(page, "Go to the tenant");
   await shows(page, "1 GiB");
   await page.getByRole("row", { name: "Topics 0 7" }).waitFor();
+  await page.goBack();
+  await page.getByRole("heading", { level: 1, name: /tenant/i }).waitFor();
 }, { permissions: ["clipboard-read", "clipboard-write"] });
 
 scenario("the operator changes a tenant's limits, shares a topic and suspends it", async (page) => {
@@ -64,7 +66,7 @@ scenario("the operator changes a tenant's limits, shares a topic and suspends it
   await inspect(page, "tenant-limits");
   await page.getByLabel("Produce byte rate").fill("10MiB/s");
   await click(page, "Save limits");
-  await shows(page, "Changed max.acls, produce.byte.rate of tenant acme.");
+  await shows(page, /Changed max.acls to .*, produce.byte.rate to 10MiB.* for tenant acme./);
   await shows(page, "10 MiB/s");
 
   await click(page, "Share a topic");
@@ -94,4 +96,28 @@ scenario("the operator changes a tenant's limits, shares a topic and suspends it
   await page.getByLabel("to confirm").fill("globex");
   await click(page, "Stop sharing");
   await shows(page, "Stopped sharing @acme/orders");
+});
+
+scenario("a low window shows Sign out's place, and a wide one all columns of the manual", async (page) => {
+  await page.goto("/");
+  const last = await page.locator("aside > :last-child").boundingBox();
+  assert.ok(last && last.y + last.height <= 800, `the end of the side bar is at ${JSON.stringify(last)}, want it on the screen`);
+  await page.setViewportSize({ width: 1920, height: 1080 });
+  await page.goto("/runbooks/configuration");
+  const ends = await page.locator("th", { hasText: "meaning" }).evaluateAll((all) => all.map((th) => th.getBoundingClientRect().right));
+  assert.ok(ends.length > 0 && Math.max(...ends) <= 1920, `the columns end at ${ends}, want them on the screen`);
+  const hidden = await page.locator(".prose table").evaluateAll((all) => all.filter((t) => t.scrollWidth > (t.parentElement?.clientWidth ?? 0) + 1).length);
+  assert.equal(hidden, 0, "tables need a scrollbar");
+}, { viewport: { width: 1280, height: 800 } });
+
+scenario("Pause becomes Resume when somebody else pauses the balancer", async (page) => {
+  await page.clock.install();
+  await page.goto("/balance");
+  const other = await page.context().browser().newPage({ baseURL: process.env.CONSOLE });
+  await other.goto("/balance");
+  await click(other, "Pause");
+  await shows(other, "is paused");
+  await other.close();
+  await page.clock.runFor(10_000);
+  await page.getByRole("button", { name: "Resume", exact: true }).waitFor();
 });

@@ -175,6 +175,14 @@ type NodeBalance struct {
 	FreeBytes  int64 `json:"free_bytes"`
 }
 
+// ShownState is State for people, who know a leaving node without replicas as drained.
+func (n NodeBalance) ShownState() string {
+	if n.State == NodeLeaving && n.Now.Replicas == 0 {
+		return "drained"
+	}
+	return string(n.State)
+}
+
 // Plan is the output of the planner.
 type Plan struct {
 	Nodes []NodeBalance `json:"nodes"`

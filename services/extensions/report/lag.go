@@ -4,7 +4,7 @@ package report
 // lists only the groups that have offsets for them. A client sees the groups and topics that it may describe.
 const Lag Kind[LagQuery, GroupLag] = "lag"
 
-// Backlog is what a group has yet to read of the partitions for which it has committed offsets.
+// Backlog is what a group has yet to read of the partitions in which its position is known.
 type Backlog struct {
 	// Records counts what a read_committed consumer would receive: no markers, and no aborted, compacted or deleted records. For a
 	// share group it follows share.isolation.level.
@@ -21,6 +21,10 @@ type Backlog struct {
 	Estimated bool `json:"estimated,omitempty"`
 	// Unknown counts the partitions whose leader did not answer. The other fields leave them out.
 	Unknown int `json:"unknown,omitempty"`
+	// NotBegun counts the partitions in which the group has no offset, and NotBegunRecords is what they hold. The other fields leave
+	// those records out, because only a consumer knows where it would start. Both need LagQuery.NotBegun.
+	NotBegun        int   `json:"not_begun,omitempty"`
+	NotBegunRecords int64 `json:"not_begun_records,omitempty"`
 }
 
 // Add sums the counts and keeps the longer times.
@@ -32,6 +36,8 @@ func (b *Backlog) Add(o Backlog) {
 	b.Expired += o.Expired
 	b.Estimated = b.Estimated || o.Estimated
 	b.Unknown += o.Unknown
+	b.NotBegun += o.NotBegun
+	b.NotBegunRecords += o.NotBegunRecords
 }
 
 // GroupLag is a group's backlog over its topics.
@@ -67,6 +73,8 @@ type PartitionLag struct {
 	// LogStart and End, the last stable offset, are -1 if unknown.
 	LogStart int64 `json:"log_start"`
 	End      int64 `json:"end"`
+	// Finished counts the offsets after Committed that a share group is done with.
+	Finished int64 `json:"finished,omitempty"`
 	Backlog
 }
 

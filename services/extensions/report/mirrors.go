@@ -41,6 +41,8 @@ type MirrorLink struct {
 	SourceUsers *[]string `json:"source_users,omitempty"`
 	// Endings has the topics whose promotion or failover waits for something, or whose source has grown since.
 	Endings []Ending `json:"endings,omitempty"`
+	// FailsInPart means that the source answers, so that Error is about something else, such as one of its partitions.
+	FailsInPart bool `json:"fails_in_part,omitempty"`
 }
 
 // IsConnected reports whether an instance serves the link, and its source has answered the last request.

@@ -14,6 +14,10 @@ const (
 	LiteralNames Kind[Query, LiteralName] = "literal-names"
 )
 
+// SuperUsers lists the principals to which no ACL applies, such as "User:admin". The operator also gets those of all tenants, by their
+// stored names. It needs Describe on the cluster.
+const SuperUsers Kind[Query, string] = "super-users"
+
 // Directory is what a client needs to resolve names as the cluster does.
 type Directory struct {
 	// Prefixes are by the tenants' names. A tenant's client gets none, and the name of its tenant in Inside.

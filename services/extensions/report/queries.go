@@ -109,6 +109,8 @@ type LagQuery struct {
 	Partitions bool `json:"partitions,omitempty"`
 	// WholeTopics counts the partitions in which a group has no position yet, from their start.
 	WholeTopics bool `json:"whole_topics,omitempty"`
+	// NotBegun lists those partitions of the topics that a group reads, but keeps their records apart from its lag.
+	NotBegun bool `json:"not_begun,omitempty"`
 	Query
 }
 

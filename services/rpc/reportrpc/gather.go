@@ -44,6 +44,19 @@ type Gatherer struct {
 
 // Gather asks all unfenced instances of a service at once, and concatenates their rows.
 func Gather[Q report.Querier, T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report.Kind[Q, T], q Q) report.Result[T] {
+	_, parts := gatherParts(ctx, g, from, kind, q)
+	out := report.Result[T]{Rows: []T{}}
+	for _, p := range parts {
+		out.Rows = append(out.Rows, p.Rows...)
+		out.AddGaps(p.Gaps)
+		out.Omitted += p.Omitted
+	}
+	out.SortGaps()
+	return out
+}
+
+// gatherParts returns the instances that it has asked, and the part of each.
+func gatherParts[Q report.Querier, T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report.Kind[Q, T], q Q) ([]instance, []report.Result[T]) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	request, _ := report.Encode(string(kind), q) // It holds only strings and integers.
@@ -66,14 +79,7 @@ func Gather[Q report.Querier, T any](ctx context.Context, g *Gatherer, from mtls
 		})
 	}
 	wg.Wait()
-	out := report.Result[T]{Rows: []T{}}
-	for _, p := range parts {
-		out.Rows = append(out.Rows, p.Rows...)
-		out.AddGaps(p.Gaps)
-		out.Omitted += p.Omitted
-	}
-	out.SortGaps()
-	return out
+	return instances, parts
 }
 
 // AskOne asks one unfenced instance of a service, and the next if that one is unreachable. Found is false if there is none.

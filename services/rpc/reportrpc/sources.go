@@ -17,6 +17,8 @@ import (
 type Sources struct {
 	reportv1.UnimplementedReportsServer
 	byName map[string]func(context.Context, report.Request) (any, error)
+	// pauses is the part of report.Pauses, which every instance has.
+	pauses PauseWatch
 }
 
 // Provide adds a source. It must be called before the instance serves.
@@ -40,6 +42,11 @@ func (s *Sources) Get(ctx context.Context, q *reportv1.Question) (*reportv1.Answ
 		return nil, err
 	}
 	source := s.byName[r.Name]
+	if r.Name == string(report.Pauses) {
+		source = func(context.Context, report.Request) (any, error) {
+			return report.Result[report.Paused]{Rows: []report.Paused{s.pauses.Read()}}, nil
+		}
+	}
 	if source == nil {
 		return nil, errcode.UnsupportedVersion.Errorf("This release has no report named %q.", r.Name)
 	}

@@ -52,7 +52,11 @@ func (w *Writer) State() report.RecoveryState {
 	s.AgeSeconds = secondsSince(s.Newest)
 	s.AtomicAgeSeconds = secondsSince(s.NewestAtomic)
 	s.SilenceSeconds = min(s.AgeSeconds, secondsSince(w.blindAt))
-	if err := objectstore.FirstFailure([]error{w.failure, w.purgeFailure, w.sweepFailure}); err != nil {
+	failure := w.failure
+	if errors.Is(failure, errStarting) { // No attempt has ended yet.
+		failure = nil
+	}
+	if err := objectstore.FirstFailure([]error{failure, w.purgeFailure, w.sweepFailure}); err != nil {
 		s.Failure = err.Error()
 	}
 	return s

@@ -13,6 +13,9 @@ import (
 // watchIntervals is after how many intervals the marks of purges are read again.
 const watchIntervals = 10
 
+// unansweredPause follows a look that the store has not answered, so that the operator soon learns that the outage is over.
+const unansweredPause = 15 * time.Second
+
 // Watch takes the first steps of a restore from time to time, to find what would stop one. It is safe for concurrent use.
 type Watch struct {
 	*Env
@@ -51,7 +54,13 @@ func (w *Watch) Obstacle() string {
 func (w *Watch) Run(ctx context.Context) {
 	defer w.obstacle.Store(nil)
 	checkedAt := time.Now()
-	pause := func() time.Duration { return min(watchIntervals*min(w.interval(), time.Hour), w.sweepInterval()) }
+	pause := func() time.Duration {
+		usual := min(watchIntervals*min(w.interval(), time.Hour), w.sweepInterval())
+		if w.Last().Unchecked != "" {
+			return min(usual, unansweredPause)
+		}
+		return usual
+	}
 	for sleep(ctx, pause) == nil {
 		if metadata.RestoreStage(w.Metadata.Image()).IsPending() {
 			continue

@@ -210,6 +210,7 @@ func (s *status) report(mirrors plan.Mirrors) report.MirrorLink {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row := s.row
+	row.FailsInPart = row.Error != "" && s.reachable
 	for _, kind := range sortedKeys(s.skipped) {
 		names := sortedKeys(s.skipped[kind])
 		for _, name := range names[:min(len(names), maxSkipped)] {

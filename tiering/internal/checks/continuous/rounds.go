@@ -165,7 +165,11 @@ func (s *Checker) Run(ctx context.Context) {
 	var checks sync.WaitGroup
 	defer checks.Wait()
 	tick := min(s.deps.Settings.CheckInterval/2, maxTick)
+	wasAway := false
 	for {
+		isAway := s.deps.Ownership.StoreUnavailable() != nil
+		s.followStore(wasAway, isAway)
+		wasAway = isAway
 		if all := s.StartChecks(ctx, &checks); !all {
 			lifecycle.Wake(s.kick)
 		}
