@@ -29,11 +29,16 @@ var compactionSteps = map[report.CompactionWait]string{
 	report.WaitsForFirstUpload:    "Wait until the topic's existing records are uploaded; `chancery tiering status` shows what is left.",
 	report.WaitsForDeletions: "Tombstones stay as long as older objects do. Wait for the recovery points that need those to expire, " +
 		"or remove what blocks deletions, such as a pinned point or a lock.",
-	report.WaitsForOrphan:    "Tombstones stay as long as an object that the metadata does not know. `chancery tiering fsck` lists it, and --repair deals with it.",
-	report.WaitsForRepair:    "Put the object back from its versions or a backup. `chancery tiering fsck` lists it, and can give its records up.",
-	report.WaitsForOwnership: "In a drill, do nothing. If this cluster is to own the store, run `chancery tiering take-over`.",
-	report.WaitsForRestore:   "Let the restore end, and confirm that of a cluster unless it is a drill; `chancery recovery status` shows its state.",
-	report.WaitsForClock:     "Correct the clocks; `chancery runbook clocks-differ` says how.",
+	report.WaitsForOrphan:     "Tombstones stay as long as an object that the metadata does not know. `chancery tiering fsck` lists it, and --repair deals with it.",
+	report.WaitsForRepair:     "Put the object back from its versions or a backup. `chancery tiering fsck` lists it, and can give its records up.",
+	report.WaitsForOwnership:  "In a drill, do nothing. If this cluster is to own the store, run `chancery tiering take-over`.",
+	report.WaitsForRestore:    "Let the restore end, and confirm that of a cluster unless it is a drill; `chancery recovery status` shows its state.",
+	report.WaitsForClock:      "Correct the clocks; `chancery runbook clocks-differ` says how.",
+	report.WaitsForLeftBehind: "Those objects stay until a round reaches their offsets, or retention deletes them; `chancery tiering status` names the offsets.",
+	report.WaitsForCopies:     "Wait until the storage nodes have removed their deleted files, and the relay its objects.",
+	report.WaitsForPoints:     "Wait for up to three times recovery.points.retention.ms. If points were switched off, delete the bucket's folder recovery/.",
+	report.WaitsForVersions: "Set rsm.config.delete.versions=true, or expire the noncurrent versions with a lifecycle rule, and grant " +
+		"s3:ListBucketVersions.",
 	report.WaitsForRetry: "Remove the failure, which the cluster's operators see in the proof. It may be in the object store, or in " +
 		"remote.log.compaction.dir, which must be writable and have room.",
 }
@@ -67,7 +72,7 @@ func checkCompaction(f *facts, c *findings) {
 // whyNotCompacted returns the finding about a partition's wait, which has no Check if the wait is not worth reporting.
 func whyNotCompacted(f *facts, t report.TierState) (out Finding, proof string) {
 	state := t.Compaction
-	wait := cmp.Or(state.WaitsFor, report.WaitsForRound)
+	wait := cmp.Or(state.WaitsFor, state.Erasure.WaitsFor, report.WaitsForRound)
 	out = Finding{
 		Severity: Warning, Cause: "Compaction in the object store waits for " + plain(string(wait)) + ".",
 		Next: cmp.Or(compactionSteps[wait], "Diagnose again with the release that the cluster runs, which knows this wait."),
@@ -81,10 +86,10 @@ func whyNotCompacted(f *facts, t report.TierState) (out Finding, proof string) {
 		out.Check = "compaction-overdue"
 		out.Summary = "with replaced or deleted records that have outstayed max.compaction.lag.ms"
 		proof = "overdue by " + durationText(state.OverdueSeconds()) + ", " + proof
-	case wait.IsStuck():
+	case state.WaitsFor.IsStuck():
 		out.Check = "compaction-stuck"
 		out.Summary = "whose replaced and deleted records stay in the object store"
-	case state.WaitsFor != "" && slices.Contains(f.Topics, t.Topic):
+	case cmp.Or(state.WaitsFor, state.Erasure.WaitsFor) != "" && slices.Contains(f.Topics, t.Topic):
 		out.Severity = Info
 		out.Check = "compaction-waits"
 		out.Summary = "with records that compaction will remove later"
