@@ -185,6 +185,7 @@ func (e *topicEdit) dropTrial(q *request) error {
 		}
 		e.state.Partitions[number] = mirror.Partition{
 			CutOffset: new(max(state.End.Offset, 0)), StartOffset: state.StartOffset, Stop: state.Stop, Unproven: state.Unproven,
+			Differs: state.Differs,
 		}
 	}
 	e.enter(mirror.Mirroring)

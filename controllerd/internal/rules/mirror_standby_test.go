@@ -63,19 +63,21 @@ func TestWhatKeepsTheCopyOfADeletedTopic(t *testing.T) {
 	w.wantRefusal(deletion, errcode.InconsistentTopicId, "another")
 }
 
+// trialStep returns the change with which the link's instance ends the present stage of the trial.
+func (w *world) trialStep() mirror.Change {
+	state := w.m.image.Mirrors().Tenant(copiedPrefix)
+	return mirror.Change{Action: mirror.AdvanceTrial, Tenant: copiedPrefix, Trial: state.Trial, TrialMs: state.TrialMs}
+}
+
 func TestATrialKeepsWhatWasCopied(t *testing.T) {
 	w, _ := standbyWithTopic(t)
-	advance := func() mirror.Change {
-		state := w.m.image.Mirrors().Tenant(copiedPrefix)
-		return mirror.Change{Action: mirror.AdvanceTrial, Tenant: copiedPrefix, Trial: state.Trial, TrialMs: state.TrialMs}
-	}
 	w.declareSetup(1, &report.Setup{Version: "1.1.0"})
 	w.wantRefusal(onTenant(mirror.Try, 0, ""), errcode.PolicyViolation, "release 1.2")
 	for _, b := range w.m.image.Brokers() {
 		w.declareSetup(b.ID, &report.Setup{Version: "1.2.0"})
 	}
 	w.mustMirror(onTenant(mirror.Try, 0, ""))
-	w.mustMirror(advance(), onCopiedTopic(finished()), copyAt(2, withUsers(copiedUser("alice", "key"))))
+	w.mustMirror(w.trialStep(), onCopiedTopic(finished()), copyAt(2, withUsers(copiedUser("alice", "key"))))
 	w.wantRefusal(onTenant(mirror.Promote, 0, ""), errcode.PolicyViolation, "in a trial")
 	if code := w.deleteTopic(copiedTopic); code != errcode.PolicyViolation {
 		t.Errorf("the deletion of a tried topic: got %s, want a refusal", code.Name())
@@ -83,15 +85,28 @@ func TestATrialKeepsWhatWasCopied(t *testing.T) {
 
 	w.mustMirror(onTenant(mirror.FailOver, 0, ""))
 	w.wantTenantState(mirror.Mirroring, 0)
-	w.mustMirror(advance())
+	w.mustMirror(w.trialStep())
 	if p := w.mirrorState(copiedTopic).Partitions[0]; p.CutOffset == nil || *p.CutOffset != 70 || p.Unproven {
 		t.Fatalf("got %+v, want a cut at the mirror's end", p)
 	}
-	w.wantRefusal(advance(), errcode.PolicyViolation, "yet to drop records")
-	w.mustMirror(onCopiedTopic(onTopic(mirror.ConfirmCut, mirror.PartitionChange{})), advance())
+	w.wantRefusal(w.trialStep(), errcode.PolicyViolation, "yet to drop records")
+	w.mustMirror(onCopiedTopic(onTopic(mirror.ConfirmCut, mirror.PartitionChange{})), w.trialStep())
 	w.wantTenantState(mirror.FailedOver, 1)
 	if _, err := metadata.TrialOffsets(w.m.image, copiedPrefix); err == nil || w.mirrorState(copiedTopic).Trial {
 		t.Errorf("got %+v and the saved offsets (%v), want nothing left of the trial", w.mirrorState(copiedTopic), err)
+	}
+}
+
+func TestATrialDoesNotAcceptACopyWithOtherKeys(t *testing.T) {
+	w, _ := standbyWithTopic(t, "cleanup.policy", "compact")
+	for _, b := range w.m.image.Brokers() {
+		w.declareSetup(b.ID, &report.Setup{Version: "1.2.0"})
+	}
+	w.mustMirror(onCopiedTopic(stopped(mirror.Compacted)), onTenant(mirror.Try, 0, ""))
+	w.mustMirror(w.trialStep(), onCopiedTopic(finished()), onTenant(mirror.Discard, 0, ""))
+	w.mustMirror(w.trialStep())
+	if state := w.mirrorState(copiedTopic); !state.HasPendingCut() || !state.RefusesReaders(0) {
+		t.Errorf("got %+v, want a mirror that drops the trial's records and still refuses readers", state.Partitions[0])
 	}
 }
 
