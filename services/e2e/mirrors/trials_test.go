@@ -63,6 +63,10 @@ func TestOnlyCopiedGroupsAreDeletedWithTheSources(t *testing.T) {
 	standby.awaitCommitted("gone", "orders", 1)
 	standby.awaitCommitted("stays", "orders", 1)
 	standby.Commit("only-here", "orders", 1)
+	west.all.Stop() // A new instance does not know where the groups came from.
+	west.all.Start()
+	acme.Commit("stays", "orders", 0)
+	standby.awaitCommitted("stays", "orders", 0)
 
 	east.Run("groups delete @acme/gone")
 	_, err := acme.AdminClient.DeleteOffsets(wait.Context(t), "stays", kadm.TopicsSet{"orders": {0: {}}})

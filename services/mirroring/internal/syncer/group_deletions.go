@@ -71,16 +71,17 @@ func (f *offsetFollower) followGroupDeletions(ctx context.Context, v *groupView,
 }
 
 // examineGroups adds the groups that newly copied tenants have here. A tenant that arrives while this instance has the link was reversed, so
-// all its groups count as copies. For the others nobody knows, and a group counts as one unless it has had members here.
+// all its groups count as copies. For the others nobody knows, so a group counts as one only once the source has listed it.
 func (f *offsetFollower) examineGroups(ctx context.Context) {
 	d := &f.deletions
 	isNew := func(p tenant.Prefix) bool { return f.copies(p) && !d.examined[p] }
+	hasArrived := func(p tenant.Prefix) bool {
+		return isNew(p) && time.UnixMilli(f.tenants[p].SinceMs).After(f.status.started)
+	}
 	fresh := lists.Filter(slices.Collect(maps.Keys(f.tenants)), isNew)
-	if len(fresh) > 0 {
-		groups, err := f.home.listGroupsWhere(ctx, func(g kmsg.ListGroupsResponseGroup) bool {
-			p := f.link.TenantOf(g.Group)
-			return isNew(p) && (g.ProtocolType == "" || time.UnixMilli(f.tenants[p].SinceMs).After(f.status.started))
-		})
+	if slices.ContainsFunc(fresh, hasArrived) {
+		groups, err := f.home.listGroups(ctx)
+		groups = lists.Filter(groups, func(g plan.Group) bool { return hasArrived(f.link.TenantOf(g.Name)) })
 		local := f.home.groups(ctx, groups)
 		if err != nil || len(local.failures) > 0 {
 			return // The next round tries again.

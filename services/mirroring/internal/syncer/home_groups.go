@@ -74,12 +74,7 @@ func (h home) needInternal(ctx context.Context, name string) error {
 }
 
 // listGroups returns the groups that can have offsets in the link's topics.
-func (h home) listGroups(ctx context.Context) ([]plan.Group, error) {
-	return h.listGroupsWhere(ctx, func(kmsg.ListGroupsResponseGroup) bool { return true })
-}
-
-// listGroupsWhere is listGroups for those that pass a test, which sees their stored names.
-func (h home) listGroupsWhere(ctx context.Context, passes func(kmsg.ListGroupsResponseGroup) bool) (groups []plan.Group, err error) {
+func (h home) listGroups(ctx context.Context) (groups []plan.Group, err error) {
 	if h.Metadata.Image().TopicByName(internaltopic.ConsumerOffsets) == nil {
 		return nil, nil
 	}
@@ -91,7 +86,7 @@ func (h home) listGroupsWhere(ctx context.Context, passes func(kmsg.ListGroupsRe
 		decodeErr := resp.ReadFrom(reply.GetBody())
 		err = cmp.Or(err, decodeErr, refusal(resp.ErrorCode, nil))
 		for _, g := range resp.Groups {
-			if h.prefix.Owns(g.Group) && passes(g) {
+			if h.prefix.Owns(g.Group) {
 				g.Group = h.prefix.Cut(g.Group)
 				groups = append(groups, listedGroup(g))
 			}
