@@ -38,11 +38,6 @@ func (a *Admin) Measure(ctx context.Context, topics []Topic) (missing []string) 
 			p.RemoteBytes = part.Bytes
 			p.RemoteUnknown = isTiered && part.Bytes == nil
 			p.RemoteCompaction = part.Compaction
-			for _, node := range p.Replicas { // A table leaves each disk all at once, and a follower's may be the last.
-				if size := sizes[replicaKey{p.key(), node}]; part.Compaction.Enabled && p.SizeBytes != nil && size > *p.SizeBytes {
-					p.SizeBytes = &size
-				}
-			}
 			t.Records = sum(t.Records, sum(p.EndOffset, new(-deref(p.StartOffset))))
 			t.SizeBytes = sum(t.SizeBytes, p.SizeBytes)
 			t.RemoteBytes = sum(t.RemoteBytes, p.RemoteBytes)
