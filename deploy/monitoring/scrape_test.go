@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -158,8 +157,7 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 	others += documentedSeries(t, "chancery_cross_zone_bytes_total", "chancery_cross_zone_topic_bytes_total", "chancery_cross_zone_tenant_bytes_total")
 	others += documentedSeries(t, "chancery_mirroring_bytes_total", "chancery_mirroring_lag_records", "chancery_mirroring_lag_seconds",
 		"chancery_mirroring_stopped_partitions", "chancery_mirroring_source_reachable", "chancery_mirroring_source_grew_offsets",
-		"chancery_mirroring_group_offsets_age_seconds")
-	others += strings.Replace(documentedSeries(t, "chancery_mirroring_skipped"), "kind=", `kind="`+report.SkippedTenant+`"`, 1)
+		"chancery_mirroring_group_offsets_age_seconds", "chancery_mirroring_tenants_without_standby")
 	others += documentedSeries(t, "chancery_tiering_faulty_segments", "chancery_tiering_lost_offsets")
 	others += documentedSeries(t, "chancery_tiering_compaction_dirty_bytes", "chancery_tiering_compaction_overdue_seconds",
 		"chancery_tiering_compaction_errors_total")
