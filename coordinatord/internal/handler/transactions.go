@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/cluster/metadata"
 	"chancery.example/chancery.git/services/extensions/mirror"
+	"chancery.example/chancery.git/services/extensions/termination"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -133,6 +134,7 @@ func (h *Transactions) initProducerID(ctx context.Context, c call, req *kmsg.Ini
 		return r, nil
 	}
 	command := &txn.Init{ID: *req.TransactionalID, TimeoutMs: req.TransactionTimeoutMillis, NewProducerID: recordbatch.NoProducerID}
+	command.OnlyStartMs = termination.StartOf(req)
 	if req.ProducerID != -1 {
 		command.Expected = &txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
 	}

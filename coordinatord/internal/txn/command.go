@@ -26,6 +26,8 @@ type Init struct {
 	TimeoutMs int32
 	// Expected is what the producer has already; nil for a new one.
 	Expected *Producer
+	// OnlyStartMs, if set, refuses the command unless the transaction that began at this time is open.
+	OnlyStartMs *int64
 	// NewProducerID is an unused producer id, or NoProducerID.
 	NewProducerID int64
 }

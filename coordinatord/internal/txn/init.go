@@ -14,6 +14,9 @@ var noProducer = Producer{ID: recordbatch.NoProducerID, Epoch: recordbatch.NoPro
 // init assigns a producer its id and epoch. Its predecessor's open transaction is aborted first, and the producer retries.
 func (m *Machine) init(now time.Time, c *Init, out *Effects) ProducerReply {
 	t := m.newest(c.ID)
+	if c.OnlyStartMs != nil && (t == nil || t.State != Ongoing || t.StartMs != *c.OnlyStartMs) {
+		return refusal(errcode.InvalidTxnState)
+	}
 	if t == nil {
 		if err := m.checkNewID(c.ID, m.evictFor(now, c.ID, out)); err != nil {
 			return refusal(errcode.Of(err))

@@ -22,6 +22,29 @@ func TestFirstInitGivesANewProducer(t *testing.T) {
 	}
 }
 
+func TestATerminationAbortsOnlyTheTransactionThatItNames(t *testing.T) {
+	for name, x := range map[string]struct {
+		state   State
+		startMs int64
+		want    errcode.Code
+	}{
+		"it is open":        {Ongoing, 7, errcode.ConcurrentTransactions},
+		"it has ended":      {CompleteCommit, 7, errcode.InvalidTxnState},
+		"another has begun": {Ongoing, 8, errcode.InvalidTxnState},
+	} {
+		w := newWorld(t)
+		w.put(Transaction{ProducerID: 5, Epoch: 3, State: x.state, StartMs: x.startMs, Partitions: map[kafka.TopicPartition]struct{}{{Topic: "t"}: {}}})
+		ticket := w.Do(&Init{ID: "tx", TimeoutMs: 7, OnlyStartMs: new(int64(7)), NewProducerID: none})
+		if x.want == errcode.ConcurrentTransactions {
+			w.written()
+		}
+		got := reply[ProducerReply](w, ticket)
+		if isFenced := w.m.newest("tx").Epoch != 3; got.Code != x.want || isFenced != (x.want == errcode.ConcurrentTransactions) {
+			t.Errorf("%s: got %s, and the producer is fenced: %t; want %s", name, got.Code.Name(), isFenced, x.want.Name())
+		}
+	}
+}
+
 // TestInitByState: what InitProducerId answers, and what becomes of the transaction.
 func TestInitByState(t *testing.T) {
 	const last = math.MaxInt16 - 1

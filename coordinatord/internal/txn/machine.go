@@ -156,7 +156,7 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 func (m *Machine) decideOrPark(now time.Time, t Ticket, id string, c Command, out *Effects) {
 	reply := m.decide(now, c, out)
 	s := m.newest(id)
-	if s == nil || !s.State.ending() || !isConcurrent(reply) {
+	if s == nil || !s.State.ending() || !isConcurrent(reply) || isConfined(c) {
 		out.Answer(t, reply)
 		return
 	}
@@ -165,6 +165,12 @@ func (m *Machine) decideOrPark(now time.Time, t Ticket, id string, c Command, ou
 	if m.parkDue.IsZero() {
 		m.parkDue = until
 	}
+}
+
+// isConfined reports whether a command may only abort one transaction. If it waited for that abort, it would then be refused.
+func isConfined(c Command) bool {
+	command, isInit := c.(*Init)
+	return isInit && command.OnlyStartMs != nil
 }
 
 // isConcurrent reports whether a reply is CONCURRENT_TRANSACTIONS.

@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/base/lifecycle"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/termination"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
 
@@ -250,7 +251,7 @@ func (a *Admin) PlanAbort(ctx context.Context, tp TopicPartition, startOffset in
 
 // Terminate fences the producer of a transactional id, which aborts its open transaction in all partitions.
 func (a *Admin) Terminate(ctx context.Context, id string) error {
-	return a.terminate(ctx, id, func(Transaction) bool { return true })
+	return a.terminate(ctx, id, nil)
 }
 
 // ErrEnded refuses to terminate another transaction than the one that was meant.
@@ -258,39 +259,48 @@ var ErrEnded = errors.New("the transaction has ended")
 
 // TerminateStarted is Terminate for the transaction that began at a time. It fails with ErrEnded unless that one is still open.
 func (a *Admin) TerminateStarted(ctx context.Context, id string, started time.Time) error {
-	isFirstLook := true
-	return a.terminate(ctx, id, func(t Transaction) bool {
-		// The first request aborts the transaction, and another one that follows its markers completes the fence.
-		isAborted := !isFirstLook && slices.Contains([]string{"PrepareEpochFence", "PrepareAbort", "CompleteAbort"}, t.State)
-		isFirstLook = false
-		return t.Started != nil && t.Started.Equal(started) && (t.Abortable() || isAborted)
-	})
+	return a.terminate(ctx, id, &started)
 }
 
-// terminate asks isMeant before each request. The coordinator refuses those while a commit writes its markers, and the first one after
-// that would hit the producer's next transaction.
-func (a *Admin) terminate(ctx context.Context, id string, isMeant func(Transaction) bool) error {
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID = &id
-	req.TransactionTimeoutMillis = int32(time.Minute.Milliseconds())
+// isMeant reports whether a transaction is the one that began at a time, and may still be terminated. isAborted says that the
+// termination's first request has been sent.
+func (t Transaction) isMeant(started time.Time, isAborted bool) bool {
+	isAborting := isAborted && slices.Contains([]string{"PrepareEpochFence", "PrepareAbort", "CompleteAbort"}, t.State)
+	return t.Started != nil && t.Started.Equal(started) && (t.Abortable() || isAborting)
+}
+
+// terminate needs two requests: the first aborts the transaction, and one that follows its markers completes the fence. With started, the
+// coordinator checks that the first hits that transaction. The look before each request is for a coordinator that cannot, as of release 1.1.
+func (a *Admin) terminate(ctx context.Context, id string, started *time.Time) error {
+	timeoutMs := int32(time.Minute.Milliseconds())
+	isAborted := false
 	for {
 		// InitProducerId would create an id that does not exist.
 		found, err := a.Transactions(ctx, id)
 		if len(found) == 0 {
 			return cmp.Or[error](err, kerr.TransactionalIDNotFound)
 		}
-		if !isMeant(found[0]) {
+		if started != nil && !found[0].isMeant(*started, isAborted) {
 			return about("transactional id", id, ErrEnded)
 		}
-		req.TransactionTimeoutMillis = min(req.TransactionTimeoutMillis, found[0].TimeoutMs)
+		req := kmsg.NewPtrInitProducerIDRequest()
+		req.TransactionalID = &id
+		if started != nil && found[0].Abortable() {
+			termination.Confine(req, started.UnixMilli())
+		}
+		req.TransactionTimeoutMillis = min(timeoutMs, found[0].TimeoutMs)
 		resp, err := req.RequestWith(ctx, a.client)
 		if err != nil {
 			return err
 		}
 		if resp.ErrorCode == kerr.InvalidTransactionTimeout.Code && req.TransactionTimeoutMillis > 1 {
-			req.TransactionTimeoutMillis /= 2 // transaction.max.timeout.ms has been lowered since the producer started.
+			timeoutMs = req.TransactionTimeoutMillis / 2 // transaction.max.timeout.ms has been lowered since the producer started.
 			continue
 		}
+		if resp.ErrorCode == kerr.InvalidTxnState.Code && started != nil {
+			return about("transactional id", id, ErrEnded)
+		}
+		isAborted = true
 		if resp.ErrorCode != kerr.ConcurrentTransactions.Code || lifecycle.Sleep(ctx, 20*time.Millisecond) != nil {
 			return about("transactional id", id, codeError(resp.ErrorCode, nil))
 		}
