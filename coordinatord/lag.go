@@ -80,6 +80,7 @@ func (s *Server) positions(ctx context.Context, image metadata.Reader, q report.
 		}
 		reply, err := o.Shard.Do(ctx, &group.ListPositions{
 			IDs: named[number], SelectsGroup: q.Tenant.Owns, SelectsTopic: selectsTopic, OnlyReaders: len(q.Topics) > 0 && !q.WholeTopics,
+			WithSubscriptions: q.NotBegun,
 		})
 		some, _ := reply.([]group.Positions)
 		groups = append(groups, some...)

@@ -3,6 +3,7 @@ package group
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -387,6 +388,9 @@ func (g *Group) SubscribedTo(topic string) bool {
 	_, ok := g.subscribed[topic]
 	return ok
 }
+
+// Topics returns the sorted names of the subscribed topics, as far as the subscriptions can be read.
+func (g *Group) Topics() []string { return slices.Sorted(maps.Keys(g.subscribed)) }
 
 // subscriptions collects the topics that the members subscribe to; nil when that cannot be known.
 func (g *Group) subscriptions() map[string]struct{} {

@@ -30,6 +30,8 @@ type groupView interface {
 	Size() int
 	// SubscribedTo reports whether members consume a topic.
 	SubscribedTo(topic string) bool
+	// Topics returns the sorted names of the topics that the assignment depends on.
+	Topics() []string
 }
 
 // modernGroup is a consumer, share or streams group: members heartbeat, and the coordinator computes the assignment.
@@ -43,8 +45,6 @@ type modernGroup interface {
 type modernState interface {
 	membership.Roster
 	Apply(e *grouprecord.Entry) (undo func())
-	// Topics returns the sorted names of the topics that the assignment depends on.
-	Topics() []string
 	EpochRecord(epoch int32, metadataHash int64) *grouprecord.Entry
 	Tombstones() []*grouprecord.Entry
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/kafka"
 )
@@ -20,6 +21,8 @@ type ListPositions struct {
 	SelectsGroup, SelectsTopic func(string) bool
 	// OnlyReaders leaves out the groups without offsets for a selected topic.
 	OnlyReaders bool
+	// WithSubscriptions asks for Positions.Subscribed. A subscription then also makes a group a reader.
+	WithSubscriptions bool
 }
 
 func (*ListPositions) command() {}
@@ -28,6 +31,8 @@ func (*ListPositions) command() {}
 type Positions struct {
 	report.GroupLag
 	Offsets []Position
+	// Subscribed has the selected topics that the members consume, with offsets or without.
+	Subscribed []string
 	// Shared are the partitions of a share group, whose offsets the share coordinators hold.
 	Shared []kafka.TopicIDPartition
 	// ReadUncommitted is known only of share groups, whose isolation level is a config of the group.
@@ -71,6 +76,9 @@ func (m *Machine) listPositions(c *ListPositions) (list []Positions) {
 				})
 			}
 		}
+		if c.WithSubscriptions {
+			p.Subscribed = lists.Filter(g.Topics(), func(topic string) bool { return c.SelectsTopic(topic) && g.SubscribedTo(topic) })
+		}
 		if hasShareState(g) {
 			for _, t := range m.listSharePartitions(&ListSharePartitions{Group: id}).List() {
 				for _, n := range t.Partitions {
@@ -78,7 +86,7 @@ func (m *Machine) listPositions(c *ListPositions) (list []Positions) {
 				}
 			}
 		}
-		if !c.OnlyReaders || len(p.Offsets)+len(p.Shared) > 0 {
+		if !c.OnlyReaders || len(p.Offsets)+len(p.Shared)+len(p.Subscribed) > 0 {
 			list = append(list, p)
 		}
 	}

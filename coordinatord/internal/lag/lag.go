@@ -56,9 +56,9 @@ func positionsOf(g *group.Positions, image metadata.Reader, q report.LagQuery) [
 		return positions
 	}
 	known := map[kafka.TopicPartition]bool{}
-	var topics []string
+	topics := g.Subscribed
 	if q.WholeTopics {
-		topics = slices.Clone(q.Topics)
+		topics = slices.Concat(topics, q.Topics)
 	}
 	for _, o := range positions {
 		known[o.TopicPartition] = true

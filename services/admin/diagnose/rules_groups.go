@@ -66,6 +66,9 @@ func summarize(g report.GroupLag) groupSummary {
 	return s
 }
 
+// hasBegun reports whether a group has an offset in a topic. It needs the topic's partitions.
+func hasBegun(t report.TopicLag) bool { return t.NotBegun == 0 || t.NotBegun < len(t.Partitions) }
+
 func (s *groupSummary) findWorst(measure func(report.PartitionLag) float64) {
 	for _, t := range s.Topics {
 		for _, p := range t.Partitions {
@@ -164,7 +167,7 @@ func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out 
 		out.Cause = "Partitions that the group reads are unavailable."
 		out.Next = "Restore their leaders."
 		return out, "no leader answered for " + phrase.Count(s.Unknown, "partition")
-	case len(s.Topics) == 0:
+	case !slices.ContainsFunc(s.Topics, hasBegun):
 		out.Severity = Info
 		out.Check = "no-offsets"
 		out.Summary = "with an unknown lag"
