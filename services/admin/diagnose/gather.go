@@ -80,6 +80,7 @@ func (g *gatherer) gather(ctx context.Context) (err error) {
 	}
 	g.gatherTransactions(ctx)
 	g.dirs = probe(ctx, g, "log directories", g.admin.LogDirs)
+	g.refreshServices(ctx)
 	g.refreshMetadata(ctx)
 	g.gatherConfigs(ctx)
 	g.gatherFromController(ctx)

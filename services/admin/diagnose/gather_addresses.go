@@ -5,9 +5,11 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/extensions/report"
 )
 
 // dialed is a live node, and why its advertised address did not answer; nil if it did.
@@ -35,15 +37,36 @@ func (g *gatherer) gatherAddresses(ctx context.Context) {
 	greeting.Wait()
 }
 
-// askQuorum avoids the addresses that have not answered, whose silence would be taken for the controllers'.
-func (g *gatherer) askQuorum(ctx context.Context) ([]kafkaadmin.QuorumMember, error) {
+// answeringBroker returns a broker whose address has answered, or nil if all have.
+func (g *gatherer) answeringBroker() *kgo.Broker {
 	client := g.admin.Client()
 	if !slices.ContainsFunc(g.dialed, func(d dialed) bool { return d.err != nil }) {
-		return g.admin.Quorum(ctx)
+		return nil
 	}
-	via := client.SeedBrokers()[0]
 	if i := slices.IndexFunc(g.dialed, func(d dialed) bool { return d.err == nil }); i >= 0 {
-		via = client.Broker(int(g.dialed[i].node.ID))
+		return client.Broker(int(g.dialed[i].node.ID))
 	}
-	return g.admin.QuorumVia(ctx, via)
+	return client.SeedBrokers()[0]
+}
+
+// askQuorum avoids the addresses that have not answered, whose silence would be taken for the controllers'.
+func (g *gatherer) askQuorum(ctx context.Context) ([]kafkaadmin.QuorumMember, error) {
+	if via := g.answeringBroker(); via != nil {
+		return g.admin.QuorumVia(ctx, via)
+	}
+	return g.admin.Quorum(ctx)
+}
+
+// refreshServices reads the services again if an address has not answered. A gateway that hangs there has usually been fenced since, and is
+// then named as the cause.
+func (g *gatherer) refreshServices(ctx context.Context) {
+	via := g.answeringBroker()
+	if via == nil || !g.reports {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if result, err := report.Services.Get(ctx, via, report.Query{}); err == nil {
+		g.services = result.Rows
+	}
 }

@@ -6,9 +6,28 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/base/lists"
+	"chancery.example/chancery.git/services/extensions/mirror"
 	"chancery.example/chancery.git/services/extensions/report"
 	"chancery.example/chancery.git/services/extensions/tenantname"
 )
+
+// failingCopySeconds is how far behind a partition that retries must be to count as failing. An election at the source takes less.
+const failingCopySeconds = 15
+
+// failureOfCopies returns the error of one of a link's partitions that has not been copied for a while, or "". Once it is too far behind,
+// its topic has a finding of its own.
+func (f *facts) failureOfCopies(link string) string {
+	for _, m := range f.mirrors {
+		for _, p := range m.Copies {
+			seconds := float64(p.LagMs) / 1000
+			isRetrying := m.Link == link && m.State == mirror.Mirroring && p.Stop == nil && p.Error != ""
+			if isRetrying && seconds >= failingCopySeconds && !f.tooLong(seconds) {
+				return p.Error
+			}
+		}
+	}
+	return ""
+}
 
 // checkFailingLink reports a link whose source answers, so that a failover would give up records for nothing. The finding has the
 // link's severity and commands already.

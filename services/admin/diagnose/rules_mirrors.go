@@ -87,6 +87,10 @@ func checkMirrorLinks(f *facts, c *findings) {
 			}
 			c.add(finding, "link", "%s: the source %s", plain(l.Name), contact)
 		default:
+			l.Error = f.failureOfCopies(l.Name)
+			if l.Error != "" {
+				checkFailingLink(f, c, l, finding)
+			}
 			checkStaleGroups(f, c, l)
 			if !f.narrowed() {
 				checkPartsOfTenants(f, c, l)

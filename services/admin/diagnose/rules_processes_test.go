@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"testing"
+	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/extensions/mirror"
@@ -22,6 +23,10 @@ func TestTheCauseIsNamedWithItsRunbook(t *testing.T) {
 	var leaderless report.Copy
 	leaderless.Number = 1
 	leaderless.Error = "LEADER_NOT_AVAILABLE"
+	leaderless.LagMs = 20_000
+	copies := []kafkaadmin.Mirror{{Mirror: report.Mirror{
+		Name: "t", Topic: mirror.Topic{State: mirror.Mirroring, Link: "old"}, Copies: []report.Copy{{}, leaderless},
+	}}}
 	for name, c := range map[string]struct {
 		facts facts
 		want  string
@@ -55,11 +60,13 @@ func TestTheCauseIsNamedWithItsRunbook(t *testing.T) {
 			facts{
 				services:    running,
 				mirrorLinks: []report.MirrorLink{{Link: mirror.Link{Name: "old"}, Error: "no leader", FailsInPart: true}},
-				mirrors: []kafkaadmin.Mirror{{Mirror: report.Mirror{
-					Name: "t", Topic: mirror.Topic{State: mirror.Mirroring, Link: "old"}, Copies: []report.Copy{{}, leaderless},
-				}}},
+				mirrors:     copies,
 			},
 			`warning link-failing The source answers.*not copied: t:1\].*\n`,
+		},
+		"the same, on a link that only copies records": {
+			facts{Options: Options{OlderThan: time.Minute}, services: running, mirrorLinks: []report.MirrorLink{{Link: mirror.Link{Name: "old"}}}, mirrors: copies},
+			`warning link-failing .*LEADER_NOT_AVAILABLE.*not copied: t:1\].*\n`,
 		},
 	} {
 		got := ""
