@@ -54,7 +54,11 @@ func (x *exchange) decide() (resp rules.Response, at position) {
 		if err := image.Tenants().Named(x.tenant).CheckWrite(); err != nil {
 			x.ReadOnly = err.Error()
 		}
-		if err := metadata.CheckMayCreate(image, x.log.prefix); err != nil {
+		check := metadata.CheckServedHere
+		if x.Method == http.MethodPost { // A trial may register schemas, but neither delete them nor change their settings.
+			check = metadata.CheckMayCreate
+		}
+		if err := check(image, x.log.prefix); err != nil {
 			x.ReadOnly = err.Error()
 		}
 		x.Breaks = breaks(image, r)

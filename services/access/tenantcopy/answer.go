@@ -3,6 +3,7 @@ package tenantcopy
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/cluster/metadata"
@@ -60,9 +61,15 @@ func Answer(image metadata.Reader, q report.CopyQuery) []mirror.SourceTenant {
 // deletedTopics returns those of some ids whose deletion is on record. That a topic is missing proves nothing, since the metadata may have
 // been restored. A standby adds the ids of its deleted copies, so that the deletions reach the end of a chain of links.
 func deletedTopics(image metadata.Reader, p tenant.Prefix, missing []string) []string {
+	// A deletion from before this cluster took the tenant over was not the tenant's. A resync may have deleted a mirror to copy it again.
+	var sinceMs int64
+	if state := image.Mirrors().Tenant(p); state.HasEnded() {
+		sinceMs = state.SinceMs
+	}
 	deleted := lists.Filter(missing, func(text string) bool {
-		id, err := uuid.Parse(text)
-		return err == nil && image.Topic(id) == nil && image.PastTime(metadata.DeletedTopics, text) != ""
+		id, idErr := uuid.Parse(text)
+		deletedMs, timeErr := strconv.ParseInt(image.PastTime(metadata.DeletedTopics, text), 10, 64)
+		return idErr == nil && timeErr == nil && image.Topic(id) == nil && deletedMs >= sinceMs
 	})
 	if image.Mirrors().Tenant(p).IsCopied() {
 		for t := range image.TopicsOf(p) {

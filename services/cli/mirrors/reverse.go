@@ -313,14 +313,16 @@ func (r *reversal) plan(ctx context.Context, s *session.Session) ([]kafkaadmin.R
 		step, cancel := s.Step(ctx)
 		drop, err := s.Admin.PlanDrop(step, topic, why.IsDeleted)
 		cancel()
+		// A link leaves a tiered topic out if its cluster has no store. Such a history may be too large for any file.
+		isHistory := configdef.RemoteStorageEnable.In(drop.Configs) && !why.IsReplaced && !r.discard
 		switch {
 		case err != nil:
 			errs[topic] = err
-		case why.IsDeleted || !configdef.DeletionProtectionEnable.In(drop.Configs):
+		case why.IsDeleted || !isHistory && !configdef.DeletionProtectionEnable.In(drop.Configs):
 			plans[topic] = drop
 			delete(errs, topic)
 		case !why.IsReplaced:
-			s.Say("warning: the new primary lacks topic %q, which is protected, and stays here as it is until its tenant returns", tenantname.Name(topic))
+			s.Say("warning: the new primary lacks topic %q, which is protected or tiered, and stays here as it is until its tenant returns", tenantname.Name(topic))
 			delete(errs, topic)
 		}
 	}

@@ -85,7 +85,9 @@ func createNew(path string) (*os.File, error) {
 // saveDropped writes the records that the plans will drop to a new file, and syncs it. After a failure it removes the file, so that
 // nobody takes it for complete.
 func (r *repairing) saveDropped(ctx context.Context, s *session.Session, plans []kafkaadmin.RepairPlan) (err error) {
-	plans = withLosses(plans)
+	plans = lists.Filter(plans, func(p kafkaadmin.RepairPlan) bool { // A lost topic is saved even if it is empty, so that it can be created again.
+		return len(lostSpans(&p)) > 0 || p.Change.Action == mirror.Drop && !p.Change.DeletedAtSource
+	})
 	if r.discard || len(plans) == 0 {
 		return nil
 	}

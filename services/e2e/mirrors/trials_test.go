@@ -100,7 +100,7 @@ func TestNoTenantHoldsBackAnother(t *testing.T) {
 
 func TestWhatOnlyTheOldPrimaryHadComesBack(t *testing.T) {
 	slots.Parallel(t)
-	east, west := startPlatforms(t, nil, nil)
+	east, west := startPlatforms(t, withTiering(t), nil)
 	east.addTenant("acme", "orders")
 	east.setUser("@acme/contractor", "secret")
 	east.setUser("@acme/rotated", "first")
@@ -111,12 +111,16 @@ func TestWhatOnlyTheOldPrimaryHadComesBack(t *testing.T) {
 	east.Run("users delete @acme/contractor")
 	east.Run("topics create @acme/fresh -p 2 -c retention.ms=-1")
 	east.as("acme").write("fresh", 1, "only-here")
+	east.Run("topics create @acme/empty")
+	east.Run("topics create @acme/history -c remote.storage.enable=true")
 	west.Run("mirrors failover --link east --execute")
 
 	east.linkTo(west, "--tenants '.*'")
 	wantIn(t, east.Run("mirrors reverse --link west"), "chancery users delete '@acme/contractor'", "!rotated")
 	east.Run("mirrors reverse --link west --save surplus.jsonl --execute")
+	wantIn(t, east.Run("topics list"), "@acme/history")
 	east.Run("mirrors recover surplus.jsonl --tenant acme --execute -b " + west.address)
+	wantIn(t, west.Run("topics list"), "@acme/empty")
 	east.catchUp(west)
 	east.as("acme").wantValues("fresh", "only-here")
 	if got := west.TopicConfig(west.prefixOf("acme")+"fresh", "retention.ms"); got != "-1" {

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/base/lists"
 	"chancery.example/chancery.git/services/base/workers"
 	"chancery.example/chancery.git/services/cluster/metadata"
@@ -65,6 +66,11 @@ func (e ender) advanceTrial(ctx context.Context, image *metadata.Image, p tenant
 			}
 		}
 	}
+	if state.IsAt(mirror.TrialEnding) {
+		if err := e.checkLeaders(ctx, image, p); err != nil {
+			return err
+		}
+	}
 	if state.IsAt(mirror.TrialRestoring) {
 		if err := e.restoreGroups(ctx, image, p, groups); err != nil {
 			return err
@@ -73,6 +79,21 @@ func (e ender) advanceTrial(ctx context.Context, image *metadata.Image, p tenant
 	refusals, err := e.home.change(ctx, []mirror.Change{c})
 	if err := cmp.Or(err, errors.Join(refusals...)); err != nil {
 		return fmt.Errorf("the controller: %w", err)
+	}
+	return nil
+}
+
+// checkLeaders fails unless the leaders of all tried partitions answer. A cut leaves only the leader in the ISR, so one that has just died,
+// and is not fenced yet, would keep its partition offline until it returns.
+func (e ender) checkLeaders(ctx context.Context, image *metadata.Image, p tenant.Prefix) error {
+	tried := plan.MirrorsOf(image, e.link).Where(func(m plan.Mirror) bool { return m.IsTried() && p.Owns(m.Local.Name) })
+	ends := e.home.logs(ctx, tried, (*storagev1.MirrorLog).GetEndOffset)
+	for name, m := range tried {
+		for _, at := range plan.PartitionsOf(name, 0, len(m.Local.Partitions)) {
+			if _, hasAnswered := ends[at]; !hasAnswered {
+				return fmt.Errorf("the leader of %s to answer", at)
+			}
+		}
 	}
 	return nil
 }
