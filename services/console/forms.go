@@ -187,11 +187,11 @@ func (r *request) postedSettings(keys ...string) ([]kgo.RecordHeader, error) {
 	return settings, errors.Join(lists.Map(settings, func(s kgo.RecordHeader) error { return checkHasUnit(s.Key, string(s.Value)) })...)
 }
 
-// checkHasUnit refuses a retention, or a tenant's limit on bytes, that is a bare number.
+// checkHasUnit refuses a retention, a quota on bytes or a tenant's limit on bytes that is a bare number.
 func checkHasUnit(key, text string) error {
-	if l, isLimit := tenant.LimitOf(key); isLimit && l.Definition().Unit.IsSize() {
+	if l, isLimit := tenant.LimitOf(key); isLimit && l.Definition().Unit.IsSize() || strings.HasSuffix(key, "_byte_rate") {
 		if n, isBare := units.Count(strings.TrimSuffix(strings.TrimSpace(text), "/s")); isBare && n > 0 {
-			return badInput("The limit %s needs a unit, because %.40q alone would mean bytes. Type a size such as 100GiB or 10MiB, or unlimited.", key, text)
+			return badInput("The limit %s needs a unit, because %.40q alone would mean bytes. Type a size such as 100GiB or 10MiB.", key, text)
 		}
 	}
 	if !units.LacksUnit(key, text) {

@@ -122,6 +122,10 @@ func (r *request) saveQuota(opened *kafkaadmin.Quota) (*page, error) {
 	if err != nil {
 		return nil, badInput("The limit %v.", err)
 	}
+	isEdited := opened == nil || opened.Value != value
+	if err := checkHasUnit(key, text); err != nil && isEdited {
+		return nil, err
+	}
 	objection := r.admin.CheckQuota(r.Context(), entity).InForm()
 	if objection.Refusal != nil {
 		return nil, badInput("%v.", objection.Refusal)

@@ -78,7 +78,9 @@ func tenantUsage(_ context.Context, r request, q report.UsageQuery) (report.Resu
 			}
 		}
 	}
-	isNodeDown := slices.ContainsFunc(r.from.Image().Brokers(), func(b *metadata.Broker) bool { return b.Fenced })
+	isNodeDown := slices.ContainsFunc(r.from.Image().Brokers(), func(b *metadata.Broker) bool {
+		return b.Fenced && drainOf(r.from.Image(), b.ID) != report.Drained
+	})
 	// A usage of 0 may really be unknown, so in that case the rows of unused limits are filtered out below, and not by the source.
 	onlyInUse := q.InUse
 	q.InUse = onlyInUse && len(lacking) == 0 && !isNodeDown

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/avro"
@@ -210,10 +211,14 @@ func avroInteger(n *avro.SchemaNode, input any) (int64, bool) {
 	number, _ := input.(json.Number) // Any other input leaves it empty, which does not parse.
 	value, err := number.Int64()
 	ok := err == nil
-	if clock := avroClockOf(logicalType(n)); isText && clock.layout != "" {
+	clock := avroClockOf(logicalType(n))
+	if isText && clock.layout != "" {
 		value, ok = clock.parse(text)
 	}
 	inRange := n.Type == "long" || value == int64(int32(value))
+	if clock.layout == timeOfDayLayout {
+		inRange = inRange && 0 <= value && value < int64(24*time.Hour/clock.unit)
+	}
 	return value, ok && inRange
 }
 

@@ -158,12 +158,15 @@ func (a *Admin) addNotBegun(ctx context.Context, groups []Group) error {
 	return err
 }
 
+// countsFromStart reports whether a partition without an offset has a lag, because its queue starts at the earliest offset.
+func countsFromStart(p report.PartitionLag) bool { return p.Committed < 0 && p.NotBegun == 0 }
+
 func (o *GroupOffset) setReported(p report.PartitionLag) {
 	o.Committed = known(p.Committed)
 	o.StartOffset = known(p.LogStart)
 	o.EndOffset = known(p.End)
 	o.Blocked = p.Blocked
-	o.fromStart = p.Committed < 0 && p.NotBegun == 0
+	o.fromStart = countsFromStart(p)
 	o.Lag = nil
 	o.LagSeconds = nil
 	switch {

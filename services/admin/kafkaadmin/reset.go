@@ -123,9 +123,16 @@ func (a *Admin) resetScope(ctx context.Context, r Reset) (g Group, partitions []
 		return g, nil, bounds, err
 	}
 	if g.Type == ShareGroup {
-		reported := a.reportedLag(ctx, []Group{g})
+		groups := []Group{g}
+		if err := a.addNotBegun(ctx, groups); err != nil {
+			return g, nil, bounds, err
+		}
+		g = groups[0]
+		reported := a.reportedLag(ctx, groups)
 		for i, o := range g.Offsets {
-			g.Offsets[i].finished = reported[groupPartition{g.Name, o.key()}].Finished
+			p, isReported := reported[groupPartition{g.Name, o.key()}]
+			g.Offsets[i].finished = p.Finished
+			g.Offsets[i].fromStart = isReported && countsFromStart(p)
 		}
 	}
 	partitions, err = a.Partitions(ctx, r.Topics...)
@@ -161,8 +168,8 @@ func offsetChange(p Partition, old GroupOffset, target *int64, bounds Bounds) Of
 	}
 	c.New = new(bounds.clamp(tp, *target))
 	c.Clamped = *c.New != *target
-	if c.Old != nil {
-		c.count(bounds.clamp(tp, *c.Old), bounds.End[tp])
+	if old.hasPosition() {
+		c.count(bounds.clamp(tp, deref(c.Old)), bounds.End[tp])
 	}
 	return c
 }

@@ -126,8 +126,14 @@ func TestFiguresSayWhatTheyCount(t *testing.T) {
 			v.await("/groups?q=reader", "5 not begun")
 			v.get("/groups/reader").want(200, "Lag in records 0 Records not begun 5", "grown / 1 nobody not begun")
 			v.get("/groups/queue").want(200, "Lag in records 5")
+			v.get("/groups/queue/reset?to=end").want(200, "Records skipped 5")
 			wantText(t, c.Shell().Run("chancery groups describe reader"), "not-begun", "(5)")
 			wantText(t, c.Shell().Run("chancery diagnose --group reader"), "5 records in 1 partition")
+		},
+		"a subscribed topic without any offset": func(_ *testing.T, v *visitor) {
+			c.topic("unread", 1, numbered(7)...)
+			c.NewClient(kgo.ConsumerGroup("idler"), kgo.ConsumeTopics("unread"), kgo.DisableAutoCommit())
+			v.await("/groups?q=idler", "7 not begun")
 		},
 		"the second of two transactions": func(t *testing.T, v *visitor) {
 			c.topic("held", 1)
@@ -203,6 +209,7 @@ func TestWhatAFormAcceptsHasAnEffect(t *testing.T) {
 		"a size without a unit": func(_ *testing.T, v *visitor) {
 			v.post("/tenants/new", "name", "tiny", "user", "admin", "max.local.bytes", "100").want(400, "needs a unit")
 			v.post("/tenants/acme/limits", "max.local.bytes", "100").want(400, "needs a unit")
+			v.post("/quotas/edit", "user", "slow", "key", "producer_byte_rate", "value", "100").want(400, "needs a unit")
 			v.post("/tenants/acme/limits", "max.local.bytes", "100GiB").want(200, "Changed max.local.bytes to 100GiB")
 		},
 		"spaces around a header's value": func(t *testing.T, v *visitor) {
@@ -244,18 +251,22 @@ func TestNoSentRecordBreaksAReader(t *testing.T) {
 	c := start(t, properties{"schema.registry.listeners": address})
 	client, err := sr.NewClient(sr.URLs("http://" + address))
 	check(t, err)
-	for subject, field := range map[string]string{"users-value": `{"type":"string","logicalType":"uuid"}`, "shop.Order": `"int"`} {
+	for subject, field := range map[string]string{
+		"users-value": `{"type":"string","logicalType":"uuid"}`, "shop.Order": `"int"`,
+		"shifts-value": `{"type":"int","logicalType":"time-millis"}`,
+	} {
 		_, err := client.CreateSchema(t.Context(), subject, sr.Schema{Schema: `{"type":"record","name":"R","fields":[{"name":"uid","type":` + field + `}]}`})
 		check(t, err)
 	}
 	c.Shell().MustRun(`set -e
-chancery topics create users events
+chancery topics create users events shifts
 chancery topics create checked -c confluent.value.schema.validation=true
 chancery produce events --value-schema shop.Order '{"uid":1}'`)
 	c.topic("plain", 1, kgo.StringRecord(`{"uid":2}`))
 	v := visit(t, c.url, nil)
 	v.post("/topics/users/send", "value", `{"uid":"123"}`, "value-format", "schema").want(422, "uid", "a uuid, such as")
 	v.post("/topics/users/send", "value", `{"uid":"123e4567-e89b-12d3-a456-426614174000"}`, "value-format", "schema").want(200, "Sent")
+	v.post("/topics/shifts/send", "value", `{"uid":86400000}`, "value-format", "schema").want(422, "uid")
 	v.post("/topics/events/send", "value", `{"uid":2}`).want(409, "Nothing was sent", "newest records are")
 	v.post("/topics/plain/records/0/0/resend", "to", "events").want(409, "Nothing was sent", "newest records are")
 	v.post("/topics/checked/send", "value", "plain", "anyway", "").want(422, "INVALID_RECORD", "of the batch is refused")
