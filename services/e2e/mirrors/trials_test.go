@@ -51,8 +51,9 @@ func TestAFailoverDuringATrialServesNoneOfIt(t *testing.T) {
 func TestOnlyCopiedGroupsAreDeletedWithTheSources(t *testing.T) {
 	slots.Parallel(t)
 	east, west := startPlatforms(t, nil, nil)
-	east.addTenant("acme", "orders", "prices")
+	east.addTenant("acme", "orders", "prices", "kept")
 	acme := east.as("acme")
+	acme.Commit("of-the-last-copy", "kept", 0)
 	acme.write("orders", 0, "a")
 	for _, group := range []string{"gone", "stays"} {
 		acme.Commit(group, "orders", 1)
@@ -68,6 +69,10 @@ func TestOnlyCopiedGroupsAreDeletedWithTheSources(t *testing.T) {
 	acme.Commit("stays", "orders", 0)
 	standby.awaitCommitted("stays", "orders", 0)
 
+	standby.awaitCommitted("of-the-last-copy", "kept", 0)
+	west.Run("configs set topic @acme/kept deletion.protection.enable=true")
+	east.Run("topics delete @acme/kept")
+	_, _ = acme.AdminClient.DeleteGroup(wait.Context(t), "of-the-last-copy") // It may have gone with its only topic.
 	east.Run("groups delete @acme/gone")
 	_, err := acme.AdminClient.DeleteOffsets(wait.Context(t), "stays", kadm.TopicsSet{"orders": {0: {}}})
 	must(t, err)
@@ -76,7 +81,7 @@ func TestOnlyCopiedGroupsAreDeletedWithTheSources(t *testing.T) {
 	east.Run("tenants delete acme --delete-topics")
 	west.awaitOutput("links describe east", "the source has deleted it", true)
 	west.refuses("chancery mirrors list --link east --wait", "the source has deleted it")
-	wantIn(t, west.Run("groups list"), "stays", "only-here")
+	wantIn(t, west.Run("groups list"), "stays", "only-here", "of-the-last-copy")
 }
 
 func TestNoTenantHoldsBackAnother(t *testing.T) {

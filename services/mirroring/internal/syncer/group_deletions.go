@@ -44,18 +44,22 @@ func (f *offsetFollower) followGroupDeletions(ctx context.Context, v *groupView,
 	f.examineGroups(ctx)
 	isListed := lists.Index(v.asked, func(g plan.Group) (plan.Group, bool) { return g, true })
 	intact := f.intact(topics)
+	// The offsets in a copy whose records the source has lost, as after a restore, stay for as long as that copy does. So do their groups.
+	isLastCopy := func(p kafka.TopicPartition) bool {
+		m := f.mirrors[p.Topic]
+		return m.Local != nil && (intact[p.Topic].Local == nil || m.Partitions[p.Partition].Stop != nil)
+	}
 	var unlisted []plan.Group
 	removed := plan.GroupOffsets{}
 	for g, positions := range d.copied {
-		if !isListed[g] && f.copies(f.link.TenantOf(g.Name)) {
+		if !isListed[g] && f.copies(f.link.TenantOf(g.Name)) && !slices.ContainsFunc(slices.Collect(maps.Keys(positions)), isLastCopy) {
 			unlisted = append(unlisted, g)
 		}
 		for p, c := range positions {
 			if _, isThere := v.offsets[g][p]; isThere || !isListed[g] || v.failures[g] != nil {
 				continue
 			}
-			// The offsets in a topic that the source has lost stay for as long as its copy does.
-			if intact[p.Topic].Local != nil {
+			if intact[p.Topic].Local != nil && !isLastCopy(p) {
 				removed.Set(g, p, c)
 			} else {
 				delete(positions, p)
