@@ -61,6 +61,7 @@ func TestLifetime(t *testing.T) {
 				if !testing.Short() {
 					play(t, "history", readPlan(t, fixedSteps), total)
 					play(t, joined, readPlan(t, "testdata/joined.txt"), total)
+					play(t, "mirrored-table", readPlan(t, "testdata/mirrored-table.txt"), total)
 				}
 				play(t, wholeTenants, readPlan(t, wholeTenantsSteps), total)
 				play(t, compactedRemotely, readPlan(t, remoteCompactionSteps), total)

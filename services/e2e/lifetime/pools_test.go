@@ -20,9 +20,12 @@ func (p plan) withPool(seed uint64) plan {
 	return p
 }
 
+// isDead reports whether all of a site's processes are away, as after a failover.
+func (s *site) isDead() bool { return len(s.away) == len(s.Processes()) }
+
 // checkOtherPool runs after every step. The disk still shows a replica that has just left.
 func (s *site) checkOtherPool() {
-	if len(s.away) == len(s.Processes()) { // A failover has left it dead. It is checked again when it is back.
+	if s.isDead() { // It is checked again when it is back.
 		return
 	}
 	for _, p := range slices.DeleteFunc(s.Processes(), func(p testkit.Process) bool { return p.Pool != otherPool }) {

@@ -51,9 +51,11 @@ func (l *life) noteTiering() {
 		switch {
 		case !t.tieredAt[l.primary.name] && !t.tieredAt[l.standby.name]:
 		case t.rewritten:
-			t.tieredAt[l.standby.name] = l.standby.configs(t)["remote.storage.enable"] == "true"
-			if t.has(compacted) && t.has(tiered) && t.createdAt == l.primary && !t.tieredAt[l.standby.name] {
-				l.fail(ruleStuck, "the mirror of the table %s is on the disks, want it tiered", t.name)
+			for _, s := range slices.DeleteFunc(l.sites(), (*site).isDead) {
+				t.tieredAt[s.name] = s.configs(t)["remote.storage.enable"] == "true"
+				if t.has(compacted) && t.has(tiered) && !t.tieredAt[s.name] {
+					l.fail(ruleStuck, "the table %s is on the disks of %s, want it tiered", t.name, s.name)
+				}
 			}
 		default:
 			t.tieredAt[l.primary.name] = true
