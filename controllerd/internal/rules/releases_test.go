@@ -27,13 +27,13 @@ func (w *world) registerVersion(id int32, version string) error {
 	return err
 }
 
-// declareSetup returns the reply to a storage node's declaration.
-func (w *world) declareSetup(id int32, setup *report.Setup) any {
+// declareSetup makes a storage node's declaration.
+func (w *world) declareSetup(id int32, setup *report.Setup) {
 	w.t.Helper()
-	return w.declareFile(id, clustersettings.File{Setup: setup})
+	w.declareFile(id, clustersettings.File{Setup: setup})
 }
 
-func (w *world) declareFile(id int32, declared clustersettings.File) any {
+func (w *world) declareFile(id int32, declared clustersettings.File) {
 	w.t.Helper()
 	file, _ := json.Marshal(declared)
 	d, err := w.m.DeclareSettings(&controllerv1.DeclareSettingsRequest{
@@ -42,7 +42,7 @@ func (w *world) declareFile(id int32, declared clustersettings.File) any {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return w.apply(d)
+	w.apply(d)
 }
 
 func wantText(t *testing.T, got any, want string) {

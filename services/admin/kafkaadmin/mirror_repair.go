@@ -383,7 +383,7 @@ func (a *Admin) AwaitTransactions(ctx context.Context, topics []string) (map[str
 		deadline, hasDeadline := ctx.Deadline()
 		isOutOfTime := hasDeadline && time.Until(deadline) < time.Second
 		if len(failures) == 0 || isOutOfTime || lifecycle.Sleep(ctx, 200*time.Millisecond) != nil {
-			return failures, nil
+			return failures, nil //nolint:nilerr // The failures say what the time has not sufficed for.
 		}
 		topics = slices.Collect(maps.Keys(failures))
 	}

@@ -28,7 +28,9 @@ func (r *SavedSender) Flags(f *pflag.FlagSet) {
 
 // Send returns when the cluster has acknowledged all lines.
 func (r *SavedSender) Send(ctx context.Context, s *session.Session, topic string, lines io.Reader) error {
-	reader := recordReader{replayFlags: r.replayed, input: output.FormatJSON, partition: browse.AnyPartition, topic: topic}
-	p := produceFlags{recordReader: reader, acks: "all", compression: r.compression, saved: lines}
+	p := produceFlags{
+		recordReader: recordReader{replayFlags: r.replayed, input: output.FormatJSON, partition: browse.AnyPartition, topic: topic},
+		acks:         "all", compression: r.compression, saved: lines,
+	}
 	return p.send(ctx, s, kafkaadmin.Selection{Topic: topic}, nil)
 }

@@ -175,13 +175,13 @@ func TestFiguresSayWhatTheyCount(t *testing.T) {
 	}.run(t, c)
 }
 
-// signInAsNewTenant creates a tenant, and returns its first user's visitor and password.
-func signInAsNewTenant(v *visitor, tenantsURL, name string) (own *visitor, password string) {
+// signInAsNewTenant creates a tenant, and returns its first user's visitor.
+func signInAsNewTenant(v *visitor, tenantsURL, name string) *visitor {
 	_, rest, _ := strings.Cut(v.post("/tenants/new", "name", name, "user", "admin").want(200).text, "sasl.password=")
-	password = strings.Fields(rest)[0]
-	own = visit(v.t, tenantsURL, nil)
+	password := strings.Fields(rest)[0]
+	own := visit(v.t, tenantsURL, nil)
 	own.post("/login?next=/users", "user", "@"+name+"/admin", "password", password).want(200, "Signed in")
-	return own, password
+	return own
 }
 
 func TestWhatAFormAcceptsHasAnEffect(t *testing.T) {
@@ -194,7 +194,7 @@ func TestWhatAFormAcceptsHasAnEffect(t *testing.T) {
 			wantText(t, c.Run("quotas list"), "user=@acme/ ", "!<default>")
 		},
 		"a denial for a super user": func(_ *testing.T, v *visitor) {
-			own, _ := signInAsNewTenant(v, tenantsURL, "denied")
+			own := signInAsNewTenant(v, tenantsURL, "denied")
 			for by, user := range map[*visitor]string{v: "@denied/admin", own: "admin"} {
 				by.get("/users").want(200, user+" super user")
 				by.post("/acls/edit", "permission", "deny", "principal", user, "resource", "topic", "name", strings.TrimSuffix(user, "admin")+"orders",
@@ -221,7 +221,7 @@ func TestWhatAFormAcceptsHasAnEffect(t *testing.T) {
 		},
 		"a new password": func(t *testing.T, v *visitor) {
 			visit(t, tenantsURL, nil).get("/").want(200, "@tenant/user")
-			own, _ := signInAsNewTenant(v, tenantsURL, "renewed")
+			own := signInAsNewTenant(v, tenantsURL, "renewed")
 			own.post("/users/password?name=admin", "password", "another", "again", "another").want(200, "Changed the password")
 		},
 		"a deleted user's tokens": func(_ *testing.T, v *visitor) {
