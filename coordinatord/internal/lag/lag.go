@@ -48,9 +48,11 @@ func countsFromStart(g *group.Positions, q report.LagQuery) bool {
 // partition of the topics that the group reads. For q.WholeTopics, those include the topics that it has left and that the query names.
 func positionsOf(g *group.Positions, image metadata.Reader, q report.LagQuery) []group.Position {
 	wantsAll := q.NotBegun || countsFromStart(g, q)
+	// A committed offset of -1, in which 'topics copy' keeps its notes, does not make a group a reader of the topic.
+	keepsUnset := q.WholeTopics || wantsAll && len(g.Shared) > 0
 	positions := slices.DeleteFunc(g.Offsets, func(o group.Position) bool {
 		t := metadata.ReadableTopic(image, o.Topic)
-		return o.Offset < 0 && !wantsAll || t == nil || o.Partition < 0 || int(o.Partition) >= len(t.Partitions)
+		return o.Offset < 0 && !keepsUnset || t == nil || o.Partition < 0 || int(o.Partition) >= len(t.Partitions)
 	})
 	if !wantsAll {
 		return positions
