@@ -121,7 +121,7 @@ func (e *tenantEdit) forgetTrial() {
 	e.records = append(e.records, metadata.RemoveTrialOffsets(e.m.Image, e.prefix)...)
 }
 
-// advanceTrial decides on mirror.AdvanceTrial. A change that names another stage or trial than the present one is late, and changes nothing.
+// advanceTrial decides on mirror.AdvanceTrial. A change that names another stage or trial than the current one is late, and changes nothing.
 func (e *tenantEdit) advanceTrial(q *request, c *mirror.Change) error {
 	if e.state.Trial != c.Trial || e.state.TrialMs != c.TrialMs {
 		return nil

@@ -63,7 +63,7 @@ func TestWhatKeepsTheCopyOfADeletedTopic(t *testing.T) {
 	w.wantRefusal(deletion, errcode.InconsistentTopicId, "another")
 }
 
-// trialStep returns the change with which the link's instance ends the present stage of the trial.
+// trialStep returns the change with which the link's instance ends the current stage of the trial.
 func (w *world) trialStep() mirror.Change {
 	state := w.m.image.Mirrors().Tenant(copiedPrefix)
 	return mirror.Change{Action: mirror.AdvanceTrial, Tenant: copiedPrefix, Trial: state.Trial, TrialMs: state.TrialMs}

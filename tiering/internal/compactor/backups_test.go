@@ -44,7 +44,7 @@ func TestABackupThatGivesTheSameTableIsUsed(t *testing.T) {
 	w.must(w.loseAll(backup))
 	w.expect("a@0 b@2 a-@3")
 	if got := w.segments().Compaction().Erasure; got.Proven.Ms != 0 || got.ReturnedMs != 0 {
-		t.Errorf("got %+v, want the key to be erased anew, and no deletion undone", got)
+		t.Errorf("got %+v, want the key to be erased again, and no deletion undone", got)
 	}
 }
 

@@ -54,7 +54,7 @@ func (p *Pass) endGeneration(ctx context.Context, state remotelog.CompactionStat
 	return p.releaseHeld(ctx, state.Generation.SinceMs)
 }
 
-// releaseHeld marks the held segments anew, so that they wait for the recovery points that were cut until a time.
+// releaseHeld marks the held segments again, so that they wait for the recovery points that were cut until a time.
 func (p *Pass) releaseHeld(ctx context.Context, markMs int64) error {
 	for held := range slices.Chunk(p.view.Segments.WithRole(remotestate.Held), remotestate.MaxIndexSegments) {
 		for i, e := range held {

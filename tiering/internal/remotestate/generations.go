@@ -13,7 +13,7 @@ import (
 //
 //	round 1 replaces A and b by C      A and b are held, and points read them in place of C
 //	round 2 replaces C and d by E      d is held too. No point reads C, so it is deleted at once
-//	the generation ends                A, b and d are marked anew, and wait for the points so far. Later points read E
+//	the generation ends                A, b and d are marked again, and wait for the points so far. Later points read E
 //
 // A generation ends only when the objects of the one before it are gone. The store therefore has at most two of them, the living
 // segments, and what the last round has just replaced.
@@ -130,7 +130,7 @@ func (s Segments) Settle(log *Log, nowMs, deleteRetentionMs int64) remotelog.Com
 	return c
 }
 
-// AfterGeneration returns the state to record before the held segments are marked anew, which is as of its Generation.SinceMs.
+// AfterGeneration returns the state to record before the held segments are marked again, which is as of its Generation.SinceMs.
 //
 // That makes their marks look later than they are. So each time in the state that has waited for one of them moves to the new marks.
 func (s Segments) AfterGeneration(c remotelog.CompactionState, nowMs int64) remotelog.CompactionState {
